@@ -185,7 +185,12 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     shares,
     presences,
     requests,
-    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, shares, presences, requests }),
+    listener: listenerOf(
+      ports,
+      upstream,
+      { ...parts, sessions },
+      { broker, consumers, shares, presences, requests },
+    ),
     closingSteps: [
       () => evictor.stop(),
       () => consumers.stop(),
@@ -341,11 +346,12 @@ function listenerOf(
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
   {
+    broker,
     consumers,
     shares,
     presences,
     requests,
-  }: Pick<Serving, "consumers" | "shares" | "presences" | "requests">,
+  }: Pick<Serving, "broker" | "consumers" | "shares" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
     // An edge node (a node outside Raft) must be registered with the cluster before it can write.
@@ -379,6 +385,7 @@ function listenerOf(
       submitter.restored(incarnation, sequence);
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
+      broker.messages.restored();
       consumers.lookAtAll();
       shares.lookAtAll();
       onForgotten();

@@ -102,6 +102,7 @@ export class FakeRuntime {
         const index = this.#timers.indexOf(timer);
         if (index !== -1) this.#timers.splice(index, 1);
       },
+      Date,
       performance: { now: () => this.nowMs },
       Math: Object.create(Math, { random: { value: this.#random } }),
       crypto: {

@@ -3,16 +3,19 @@
  * modules, with their page listeners and their record of printed warnings, and the real globals stay intact.
  */
 import { join } from "node:path";
-import { build, stop } from "esbuild";
+import { build, type Plugin, stop } from "esbuild";
 import type { Jangada } from "../../clients/js/src/index.js";
 import { repositoryRoot } from "../../load/lib/paths.js";
 
 const GLOBALS =
-  "globalThis, fetch, setTimeout, clearTimeout, performance, Math, crypto, console, BroadcastChannel";
+  "globalThis, fetch, setTimeout, clearTimeout, setInterval, clearInterval, performance, Date, Math, crypto, console, BroadcastChannel";
 
 export type ClientFactory = (globals: Record<string, unknown>) => typeof Jangada;
 
-export async function loadClient(checkout = repositoryRoot()): Promise<ClientFactory> {
+export async function loadClient(
+  checkout = repositoryRoot(),
+  plugins: Plugin[] = [],
+): Promise<ClientFactory> {
   const { outputFiles } = await build({
     stdin: {
       contents: 'export { Jangada } from "./index.ts";',
@@ -22,6 +25,7 @@ export async function loadClient(checkout = repositoryRoot()): Promise<ClientFac
     bundle: true,
     format: "iife",
     globalName: "client",
+    plugins,
     write: false,
     logLevel: "error",
   }).finally(stop);

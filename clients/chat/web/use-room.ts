@@ -49,7 +49,8 @@ export function useRoom(room: string, name: string, permissions: string): Room {
       // Subscribe to the chat room's topic again whenever the subscription ends. It ends if someone deletes
       // the topic, but the room lives on, because the next chat message recreates the topic.
       while (!signal.aborted) {
-        const options = { last: LAST_MESSAGES.page, signal, onConnection };
+        // A chat goes on without the messages that retention removed while the page was away.
+        const options = { last: LAST_MESSAGES.page, signal, onConnection, onGap: () => undefined };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {
           const said = parseChatMessage(message.text());
           if (said !== null && seen.isNew(said)) setWords((before) => [...before, said].slice(-MESSAGES_MAX));

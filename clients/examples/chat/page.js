@@ -168,6 +168,7 @@ const messages = jangada.subscribe("rooms/+", {
   publisher: true,
   // Without this option, a user who has not joined a room yet would get a 403.
   waitForAccess: true,
+  onGap: () => say("Some messages are no longer stored."),
   onConnection({ state }) {
     find("#logout").hidden = session === undefined;
     say(state === "open" ? `Connected as ${session.user}.` : "Reconnecting…");

@@ -108,10 +108,14 @@ import {
   type Responder,
   type RespondOptions,
   respond,
+  warnOfMissedRequests,
 } from "./subscribing/responding.js";
-import type { PresencesOptions, Subscribed, SubscribeOptions } from "./subscribing/subscribing.js";
+import type { Subscribed } from "./subscribing/stream-target.js";
+import type { SubscribeOptions } from "./subscribing/subscribing.js";
 import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
-import { Subscriptions } from "./subscribing/subscriptions.js";
+import { type PresencesOptions, Subscriptions } from "./subscribing/subscriptions.js";
+import type { WatchOptions } from "./watching/watch.js";
+import type { WatchedValues } from "./watching/watched-values.js";
 import { WriteQueue } from "./writes/write-queue.js";
 import { AFTER_EARLIER, Writer } from "./writes/writer.js";
 
@@ -264,7 +268,7 @@ export class Jangada {
   }
 
   /**
-   * Reconnects the client's subscriptions and presence lists, so that they get the permissions of a new token or
+   * Reconnects the client's subscriptions, watches and presence lists, so that they get the permissions of a new token or
    * ticket. Call it as soon as your `token` or `ticket` function would return the new one. A subscription
    * neither misses nor repeats a message, except that `retained: true` delivers the retained messages again.
    */
@@ -460,6 +464,32 @@ export class Jangada {
   }
 
   /**
+   * Watches the retained values that match the schema. An invalid one is left out, and passed to `onInvalid`.
+   */
+  watch<Of extends Schema>(
+    filters: Subscribed,
+    options: WatchOptions & WithSchema<Of> & InvalidOptions,
+  ): PendingSubscription<WatchedValues<OutputOf<Of>>>;
+  /**
+   * Yields a map from each matching topic to its retained value, which is parsed JSON or else text: first when it is
+   * complete, and then after each change. A slow loop gets the newest map. Once the connection is back and writes have
+   * stopped, the map equals what a new reader would get. Throws `JangadaError` on a non-retryable error.
+   */
+  watch(filters: Subscribed, options?: WatchOptions): PendingSubscription<WatchedValues>;
+  watch(
+    filters: Subscribed,
+    options: WatchOptions = {},
+    extra?: unknown,
+  ): PendingSubscription<WatchedValues> {
+    warnOfMisuse("watch", [options, extra]);
+    return subscription(
+      (own) => this.#subscriptions.values(filters, { ...options, ...own }),
+      options,
+      this.#lifetime,
+    );
+  }
+
+  /**
    * Tracks who is online on the matching presence topics. Yields the full list, oldest first, at the start
    * and after each change. The list stays correct across reconnects and gaps. If the `presence` option is
    * set, awaiting the result also waits until the client's own presence is registered. Throws `JangadaError`
@@ -472,15 +502,10 @@ export class Jangada {
     extra?: unknown,
   ): PendingSubscription<readonly Presence[]> {
     warnOfMisuse("presences", [options, extra]);
-    // `await presences()` must not resolve until this client is shown as online. The async generator behind
-    // it runs only when it is read, so read two results ahead. The first read fetches who is online. The
-    // second opens the connection that shows this client as online.
-    const steps = 2;
     return subscription(
       (own) => this.#subscriptions.presences(filters, { ...options, ...own }),
       options,
       this.#lifetime,
-      steps,
     );
   }
 
@@ -715,7 +740,7 @@ export class Jangada {
     // validation, but the requester should get an error reply.
     const { schema: _, ...subscribing } = options;
     return respond(
-      this.subscribe(filters, subscribing),
+      this.subscribe(filters, { onGap: warnOfMissedRequests, ...subscribing }),
       handler as RequestHandler,
       this.#replies.replier(options),
       options,

@@ -87,7 +87,7 @@ export type { Trace, TraceOptions } from "./administration/trace.js";
 export type { ChangedUser, User, UserChange, UserSettings, Users } from "./administration/users.js";
 export type { Identity } from "./authentication/login.js";
 export type { Ticket, TicketOptions, TicketSource } from "./authentication/tickets.js";
-export { type ClientErrorCode, JangadaError, type SchemaIssue } from "./base/errors.js";
+export { type ClientErrorCode, type ErrorCode, JangadaError, type SchemaIssue } from "./base/errors.js";
 export type { CloseOptions } from "./base/lifetime.js";
 export {
   type ClientOptions,
@@ -130,6 +130,11 @@ export type { PresenceOptions } from "./streams/stream-options.js";
 export type { PositionOptions } from "./subscribing/position.js";
 export type { Presence } from "./subscribing/presences.js";
 export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./subscribing/responding.js";
-export type { PresencesOptions, Subscribed, SubscribeOptions } from "./subscribing/subscribing.js";
+export type { Subscribed } from "./subscribing/stream-target.js";
+export type { SubscribeOptions } from "./subscribing/subscribing.js";
 export type { PendingSubscription, Subscription } from "./subscribing/subscription.js";
+export type { PresencesOptions } from "./subscribing/subscriptions.js";
 export { onLoginChange } from "./tabs/login-changes.js";
+export { Watcher } from "./watcher.js";
+export type { WatchOptions } from "./watching/watch.js";
+export type { WatchedValues } from "./watching/watched-values.js";

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 8c43c6d1fc14302632f8a79d1c570e50fc5088313107e338a56bd3ca5108d987
+ * Hash of the schemas and these types: 307d1a1bb598764cca1123737d7d4dbd03643a4312fb7b2c752a228f2e36b259
  */
 export interface components {
     schemas: {
@@ -87,6 +87,14 @@ export interface components {
             readonly since?: string;
             /** False exempts this filter from `?retained=true`, unless `since` makes it skip messages after its event id. */
             readonly retained?: boolean;
+        };
+        readonly SharedStreamsRequest: {
+            readonly streams: readonly {
+                /** The stream's topic filters. */
+                readonly topics: readonly string[];
+                /** The other parameters of `GET /stream`, such as `retained=true&latest=1s`, except `event` and `format`. */
+                readonly query?: string;
+            }[];
         };
         readonly StreamKey: {
             readonly key: string;
@@ -2599,6 +2607,7 @@ export type PublishedSeparately = components['schemas']['PublishedSeparately'];
 export type Problem = components['schemas']['Problem'];
 export type StreamRequest = components['schemas']['StreamRequest'];
 export type StreamFilter = components['schemas']['StreamFilter'];
+export type SharedStreamsRequest = components['schemas']['SharedStreamsRequest'];
 export type StreamKey = components['schemas']['StreamKey'];
 export type NewTopic = components['schemas']['NewTopic'];
 export type Retention = components['schemas']['Retention'];

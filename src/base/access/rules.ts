@@ -306,13 +306,18 @@ export class AccessRules {
     return revision !== this.revision - 1 || this.#touches === null || this.#touches(identity);
   }
 
-  /** Applies already validated changes as the next revision of the access rules. */
-  advance(changes: readonly AccessChange[]): void {
-    const users = new Set(changes.map(userOf));
-    this.#touches = this.isClosed && !users.has(null) ? ({ user }) => users.has(user) : null;
+  /**
+   * Applies already validated changes as the next revision of the access rules. Returns the users that they affect,
+   * or `null` if they may affect anyone.
+   */
+  advance(changes: readonly AccessChange[]): ReadonlySet<string> | null {
+    const names = changes.map(userOf);
+    const users = this.isClosed && names.every((name) => name !== null) ? new Set(names) : null;
+    this.#touches = users && (({ user }) => users.has(user));
     this.revision += 1;
     this.#clearCache();
     for (const change of changes) this.change(change, this.revision);
+    return users;
   }
 
   /**

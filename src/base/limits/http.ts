@@ -7,7 +7,9 @@ const MIB = 1024 * KIB;
 export const httpLimits = {
   /** The maximum number of topic filters in one stream, history read or ticket. */
   streamFiltersMax: 1_000,
-  /** The maximum size of the body of `POST /stream`. */
+  /** The maximum number of streams in one response of `POST /streams`. */
+  sharedStreamsMax: 256,
+  /** The maximum size of the body of `POST /stream` and `POST /streams`. */
   streamBodyBytesMax: 512 * KIB,
   /** The maximum number of messages in one page of history. */
   historyLimitMax: 1_000,

@@ -1,7 +1,7 @@
 /**
  * The error that makes a client command exit with code 1, after printing one line with a stable error code.
  */
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
+import { type ErrorCode, JangadaError } from "../../../clients/js/src/base/errors.js";
 
 /**
  * Error codes after which it is unknown whether the request took effect. `http_502` and `http_504` come from
@@ -40,7 +40,10 @@ export class ClientFailure extends JangadaError {
     message: string,
     options: { readonly retryable?: boolean; readonly retryAfterMs?: number | undefined } = {},
   ) {
-    super(code, message, { retryAfterMs: options.retryAfterMs, mayBeDone: OPEN_OUTCOMES.has(code) });
+    super(code as ErrorCode, message, {
+      retryAfterMs: options.retryAfterMs,
+      mayBeDone: OPEN_OUTCOMES.has(code),
+    });
     this.name = "ClientFailure";
     this.retryable = options.retryable ?? false;
   }

@@ -2,7 +2,7 @@
  * Makes it safe to repeat a command that removes something. A node responds with 404 if the thing does not
  * exist. The command has then reached its goal, so it succeeds, and says that it has changed nothing.
  */
-import { hasCode } from "../../../clients/js/src/base/errors.js";
+import { type ErrorCode, hasCode } from "../../../clients/js/src/base/errors.js";
 import { quoted } from "../../../common/format.js";
 import { note, oneLine, report } from "./output.js";
 
@@ -12,7 +12,7 @@ interface Output {
 
 interface Removal {
   /** The error code with which a node says that there is nothing to remove. */
-  readonly code: string;
+  readonly code: ErrorCode;
   /** Says what is missing. It gets the command's arguments, quoted for a shell. */
   readonly missing: (first: string, second: string) => string;
 }

@@ -81,3 +81,7 @@ export function hasSecretRecord(text: string): boolean {
 export function publicRecords(text: string, withPublisher = false): string {
   return text.replace(withPublisher ? OTHER_FIELDS_BUT_PUBLISHER : OTHER_FIELDS, "");
 }
+
+export function parseRecord(latin1: string): ConstructorParameters<typeof TopicMessage>[0] {
+  return JSON.parse(Buffer.from(latin1, "latin1").toString());
+}

@@ -15,6 +15,7 @@ const KNOWN: Readonly<Record<keyof StreamOptions, true>> = {
   until: true,
   latest: true,
   retained: true,
+  watch: true,
   publisher: true,
   presence: true,
   info: true,
@@ -76,6 +77,15 @@ export function checkStarts(options: StreamOptions): void {
       throw invalid("the since of an entry of topics is null: give a date, or leave it out");
     checkSince(entry.since);
   }
+}
+
+/** Throws `invalid_request` for an option that a watch would have to ignore, which could reveal hidden values. */
+export function checkWatch(options: StreamOptions): void {
+  const names = ["from", "last", "since", "until", "first", "toEvent", "dataOnly"] as const;
+  const other = names.find((name) => options[name] !== undefined && options[name] !== false);
+  if (other !== undefined) throw invalid(`watch sends the current values, so it cannot have ${other}`);
+  if (entriesOf(options).some((entry) => Object.keys(entry).length > 1))
+    throw invalid("watch sends the current values, so an entry of topics cannot have since");
 }
 
 /** Throws `invalid_request` if the app asks for publishers that its events could not carry. */

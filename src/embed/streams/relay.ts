@@ -6,7 +6,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Jangada, TopicMessage } from "jangada";
 import type { RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.js";
 import { sendConflated } from "./conflation.js";
-import { appEventText, eventText, hasSecretRecord, payloadEvent, publicRecords } from "./events.js";
+import {
+  appEventText,
+  eventText,
+  hasSecretRecord,
+  parseRecord,
+  payloadEvent,
+  publicRecords,
+} from "./events.js";
 import { isJangadaError, isTransientFailure } from "./failures.js";
 import { checkPublisher, checkStarts, dateMsOf } from "./options.js";
 import type { EventStreamOutlet } from "./outlet.js";
@@ -17,9 +24,9 @@ import { freshStart, resumedStart, type StartParts, type StreamStart } from "./s
 import { eventsIn, openUpstream, wholeEvents } from "./upstream.js";
 
 /** The field with which a node ends a stream to test whether the client that holds a presence reconnects. */
-const RENEWAL = "retry: 250\n";
+export const RENEWAL = "retry: 250\n";
 /** The longest pause before reconnecting to a node. It is random, so that streams do not all come at once. */
-const RECONNECT_MS_MAX = 1_000;
+export const RECONNECT_MS_MAX = 1_000;
 /** Matches the beginning of a message's event. A retained message has no id. */
 const MESSAGE = /^(?:id: (.+)\n)?data: /;
 
@@ -264,8 +271,4 @@ class Relay {
     this.#parts.outlet.write(this.#unsent);
     this.#unsent = "";
   }
-}
-
-function parseRecord(latin1: string): ConstructorParameters<typeof TopicMessage>[0] {
-  return JSON.parse(Buffer.from(latin1, "latin1").toString());
 }

@@ -14,6 +14,7 @@ import { SignedIds } from "./signed-ids.js";
 import type { SigningOptions } from "./types.js";
 import { rawStreamsOf } from "./upstream.js";
 import { admitWarning } from "./warnings.js";
+import { relayWatch } from "./watch-relay.js";
 
 export interface StreamRequest {
   readonly method: string | undefined;
@@ -96,7 +97,8 @@ export async function serveStream(
   const lastId =
     request.header("last-event-id") || new URLSearchParams(query).get("lastEventId") || undefined;
   // A stream without topics stays open if it has a signal, with which the app can announce the first topic.
-  const isEmpty = filters.length === 0 && (options.presence ?? options.signal) === undefined;
+  const isEmpty =
+    filters.length === 0 && !options.watch && (options.presence ?? options.signal) === undefined;
   // Respond with 204 if there is nothing to stream, which stops browsers from reconnecting (WHATWG HTML,
   // 9.2.3).
   if (isEmpty || lastId === ids.ended)
@@ -110,7 +112,9 @@ export async function serveStream(
   const order = new IdOrder(newest);
   const reconnects = reconnectsByItself(request.header);
   const parts = { client, raw, note, warn, outlet, signal, ids, filters, options, order, reconnects, onAway };
-  await relay(parts, lastId).then(outlet.end, fail).finally(raw.onClosing(outlet.end));
+  await (options.watch ? relayWatch(parts) : relay(parts, lastId))
+    .then(outlet.end, fail)
+    .finally(raw.onClosing(outlet.end));
 }
 
 /**

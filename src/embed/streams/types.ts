@@ -42,6 +42,11 @@ export interface StreamOptions<Of extends Schema | undefined = Schema | undefine
    * from an earlier point.
    */
   readonly from?: string | undefined;
+  /**
+   * Whether to send the retained values and their changes, with the events `reset`, `removed` and `ready`, instead of
+   * published messages. It can be combined with `latest`, `schema`, `publisher` and `presence`.
+   */
+  readonly watch?: boolean | undefined;
   /** Whether to send the matching retained messages first. */
   readonly retained?: boolean | undefined;
   /**

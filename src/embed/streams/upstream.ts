@@ -22,7 +22,7 @@ const EVENT_END = "\n\n";
  * On Bun, streams use `node:http`. Bun runs at most 256 `fetch` calls at a time, so that many open streams
  * would block every other request of the app.
  */
-const STREAM_FETCH = "bun" in process.versions ? fetchWith(agentFor) : undefined;
+export const STREAM_FETCH = "bun" in process.versions ? fetchWith(agentFor) : undefined;
 
 export interface UpstreamRequest extends Pick<RawRequest, "signal" | "onRetry"> {
   readonly options: StreamOptions;
@@ -39,13 +39,21 @@ export function rawStreamsOf(client: Jangada): RawStreams {
   );
 }
 
+export function acceptHeader(reconnects: boolean): string {
+  return `text/event-stream${reconnects ? ";renew=true" : ""}, application/problem+json`;
+}
+
+export function fitsUrl(filters: readonly string[]): boolean {
+  return filters.length <= URL_FILTERS_MAX && Buffer.byteLength(filters.join("")) <= URL_FILTER_BYTES_MAX;
+}
+
 /** Connects to a node, and continues at `progress`. Waits while no node is reachable. */
 export async function openUpstream(
   raw: RawStreams,
   { cursor, filters }: StreamProgress,
   { options, reconnects, signal, onRetry }: UpstreamRequest,
 ): Promise<RawStream> {
-  const accept = `text/event-stream${reconnects ? ";renew=true" : ""}, application/problem+json`;
+  const accept = acceptHeader(reconnects);
   const query = { ...raw.queryOf(options, false), from: cursor, publisher: options.publisher || undefined };
   const common = { signal, onRetry, fetch: STREAM_FETCH };
   const topic = filters.map((filter) => filter.topic);
@@ -57,7 +65,7 @@ export async function openUpstream(
     (it) => it.after === first && it.sinceMs === undefined && it.needsRetained === retained,
   );
   const areFew = filters.length <= URL_FILTERS_MAX;
-  if (isUniform && areFew && Buffer.byteLength(topic.join("")) <= URL_FILTER_BYTES_MAX) return await get();
+  if (isUniform && fitsUrl(topic)) return await get();
   const topics = filters.map(({ topic, after, since, sinceMs, needsRetained }) => ({
     topic,
     ...(after !== first && { from: after }),

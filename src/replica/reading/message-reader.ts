@@ -5,7 +5,7 @@ import { JangadaError, PAUSED } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
-import { isAlive } from "../../state-machine/topics/retained.js";
+import { isAlive, type RetainedChange } from "../../state-machine/topics/retained.js";
 import { topicSteps } from "../../state-machine/topics/topic-steps.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../../store/message-store.js";
 import { type MessagePlace, readFirstPositions } from "../../store/read-positions.js";
@@ -46,15 +46,41 @@ export interface RetainedPage {
   readonly hasMore: boolean;
 }
 
+export interface RetainedObserver {
+  readonly changed: (change: RetainedChange) => void;
+  /** Called when a snapshot has replaced all retained messages. */
+  replaced(): void;
+}
+
 type Scan = NonNullable<SeriesStore["scan"]>;
 type HistoryRange = Pick<HistoryStartQuery, "last" | "sinceMs" | "through" | "isWanted"> &
   Partial<Pick<HistoryStartQuery, "nowMs">>;
 
 export class MessageReader {
   readonly #options: MessageReaderOptions;
+  /** The observers of the retained messages, each with the function that detaches it from the state machine. */
+  readonly #observers = new Map<RetainedObserver, () => void>();
 
   constructor(options: MessageReaderOptions) {
     this.#options = options;
+  }
+
+  /** Tells `observer` of each change to the retained messages, until the returned function is called. */
+  observeRetained(observer: RetainedObserver): () => void {
+    this.#observers.set(observer, this.#options.replica.machine.retained.watch(observer.changed));
+    return () => {
+      this.#observers.get(observer)?.();
+      this.#observers.delete(observer);
+    };
+  }
+
+  /** Must be called when a snapshot has replaced the state machine. */
+  restored(): void {
+    for (const [observer, detach] of [...this.#observers]) {
+      detach();
+      this.observeRetained(observer);
+      observer.replaced();
+    }
   }
 
   /**
@@ -91,9 +117,14 @@ export class MessageReader {
     const { head } = machine;
     const nowMs = this.#options.nowMs();
     const found = new Map<string, StoredMessage>();
-    const unwatch = machine.retained.watch((gone) => {
-      const { name } = gone.topic;
-      if (gone.position <= head && name > (after ?? "") && filters.matches(name) && isAlive(gone, nowMs))
+    const unwatch = machine.retained.watch(({ name, before: gone }) => {
+      if (
+        gone &&
+        gone.position <= head &&
+        name > (after ?? "") &&
+        filters.matches(name) &&
+        isAlive(gone, nowMs)
+      )
         found.set(name, gone);
     });
     const hasCapacity = pageLimiter(limit, bytesMax);

@@ -9,6 +9,7 @@ import { JangadaError } from "../../base/errors.js";
 import { importedTopicOf, isImportedTopic } from "../../base/topic-names/imported-topic.js";
 import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../replica/broker.js";
+import type { Session } from "../../state-machine/sessions/session-view.js";
 import { losesPayload } from "../../store/erased-dead-letters.js";
 import type { RetentionSurvey } from "../../store/retention-store.js";
 import type { RetentionControl } from "./control.js";
@@ -137,9 +138,9 @@ export async function removedWithUsers(
   await systemScheduler.each(broker.state.delayed(), (waiting) => {
     if (users.has(waiting.user) && waiting.endsWithUser()) delayed += waiting.count;
   });
-  const removes = await retention.previewRelease({
-    endsSession: ({ identity: { by, user } }) => by === "password" && users.has(user),
-  });
+  const endsSession = ({ identity: { by, user } }: Session): boolean => by === "password" && users.has(user);
+  const hasSessions = broker.state.sessions.ofUsers(users).some(endsSession);
+  const removes = hasSessions ? await retention.previewRelease({ endsSession }) : NO_REMOVALS;
   return { ...removes, ...(delayed > 0 && { delayed }) };
 }
 

@@ -17,11 +17,13 @@ import type { Will } from "./commands.js";
 import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
+import { SessionsByUser } from "./sessions-by-user.js";
 import type { SubscriptionTable } from "./subscription-table.js";
 
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();
   readonly #byClientId = new Map<string, SessionState>();
+  readonly #byUser = new SessionsByUser();
   /**
    * All sessions, sorted by number. Ended sessions are removed lazily, once they make up a fifth of the
    * array.
@@ -94,6 +96,11 @@ export class Sessions {
     return this.#byClientId.get(clientId);
   }
 
+  /** Returns the sessions of distinct users, in order of session number. */
+  ofUsers(users: Iterable<string>): readonly SessionState[] {
+    return this.#byUser.of(users);
+  }
+
   /** Yields all sessions in order of session number. */
   *all(): Iterable<SessionState> {
     for (const session of this.#ordered) if (!session.isOver) yield session;
@@ -135,6 +142,7 @@ export class Sessions {
     session.marks |= IS_OVER;
     this.#byNumber.delete(session.number);
     this.#byClientId.delete(session.clientId);
+    this.#byUser.delete(session);
     if ((session.marks & IS_STORED) !== 0) this.#ended.push(session);
     if (this.#ordered.length > 1.25 * this.#byNumber.size + 64) this.#ordered = [...this.all()];
   }
@@ -152,7 +160,9 @@ export class Sessions {
     this.#charge(session, -1);
     for (const pass of session.passes) this.chargePass(session, pass, -1);
     this.#memoryBytes += identityCost(identity) - identityCost(session.identity);
+    this.#byUser.delete(session);
     session.identity = identity;
+    this.#byUser.add(session);
     this.#charge(session, 1);
     for (const pass of session.passes) this.chargePass(session, pass, 1);
     this.#countAway(session, 1);
@@ -266,6 +276,7 @@ export class Sessions {
   #add(session: SessionState): void {
     this.#byNumber.set(session.number, session);
     this.#byClientId.set(session.clientId, session);
+    this.#byUser.add(session);
     this.#ordered.push(session);
     this.#memoryBytes += costOf(session);
     this.#drops += session.drops.length;

@@ -8,7 +8,7 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { type Due, DueTimes } from "../due-times.js";
 import { publisherCost, retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
-import { bodyBytes, type StoredMessage } from "../message.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import { RetainedMessage } from "./retained-message.js";
@@ -56,6 +56,15 @@ export interface RetainedLimits {
   readonly bytes: number;
 }
 
+/** A topic's retained message was set, replaced or deleted, or got another expiry. */
+export interface RetainedChange {
+  readonly name: string;
+  readonly before: StoredMessage | undefined;
+  readonly after: StoredMessage | undefined;
+  /** The memory that `before` takes. */
+  readonly replacedBytes: number;
+}
+
 export class RetainedMessages {
   readonly #ceiling: () => RetainedLimits;
   readonly #onGone: (message: StoredMessage) => void;
@@ -72,7 +81,7 @@ export class RetainedMessages {
   #outsideBytes = 0;
   readonly #expiring = new DueTimes<Expiring>();
   readonly #changed = new Set<number>();
-  readonly #watchers = new Set<(message: StoredMessage) => void>();
+  readonly #watchers = new Set<(change: RetainedChange) => void>();
 
   /**
    * `ceiling` returns the current limits on the number and total size of retained messages, which depend on
@@ -210,9 +219,11 @@ export class RetainedMessages {
       this.delete(id);
       return;
     }
-    if (this.#drop(id) === undefined) this.#topics.add(message.topic);
-    this.#add(new RetainedMessage(message.topic, message, user, sessionNumber));
-    this.#changed.add(id);
+    const before = this.#drop(id);
+    const after = new RetainedMessage(message.topic, message, user, sessionNumber);
+    if (before === undefined) this.#topics.add(message.topic);
+    this.#add(after);
+    this.#noteChange(message.topic, before, after);
   }
 
   /**
@@ -220,12 +231,12 @@ export class RetainedMessages {
    * the current expiry.
    */
   changeExpiries(expiryOf: (message: StoredMessage) => number): void {
-    for (const [topicId, message] of this.#byTopic) {
+    for (const message of this.#byTopic.values()) {
       const expiresAtMs = message.expiresAtMs && expiryOf(message);
       if (expiresAtMs === message.expiresAtMs) continue;
       message.expiresAtMs = expiresAtMs;
       this.#expiring.changed(expiringOf(message));
-      this.#changed.add(topicId);
+      this.#noteChange(message.topic, undefined, message);
     }
     this.#expiring.tidy(this.#allExpiring(), this.#byTopic.size);
   }
@@ -234,7 +245,7 @@ export class RetainedMessages {
     const present = this.#drop(topicId);
     if (present === undefined) return;
     this.#topics.remove(present.topic.name);
-    this.#changed.add(topicId);
+    this.#noteChange(present.topic, present, undefined);
   }
 
   /** The topic's retained message, unless there is none or it is expired. */
@@ -276,13 +287,10 @@ export class RetainedMessages {
     return ids;
   }
 
-  /**
-   * Calls `onGone` with each retained message that is replaced or deleted. Returns a function that removes
-   * this listener.
-   */
-  watch(onGone: (message: StoredMessage) => void): () => void {
-    this.#watchers.add(onGone);
-    return () => void this.#watchers.delete(onGone);
+  /** Calls `listener` with each change, in the middle of its command. Returns a function that removes it. */
+  watch(listener: (change: RetainedChange) => void): () => void {
+    this.#watchers.add(listener);
+    return () => void this.#watchers.delete(listener);
   }
 
   /** The approximate number of records that `writeChanges` has to write. */
@@ -308,6 +316,13 @@ export class RetainedMessages {
   load(message: RetainedMessage): void {
     this.#topics.add(message.topic);
     this.#add(message);
+  }
+
+  #noteChange({ id, name }: TopicRef, before?: RetainedMessage, after?: RetainedMessage): void {
+    this.#changed.add(id);
+    if (this.#watchers.size === 0) return;
+    const replacedBytes = before ? retainedCost(before.sized) + retainedOutside(before.sized) : 0;
+    for (const listener of this.#watchers) listener({ name, before, after, replacedBytes });
   }
 
   #count({ sized, user, publisher }: RetainedMessage, sign: 1 | -1): void {
@@ -357,7 +372,6 @@ export class RetainedMessages {
     this.#byTopic.delete(topicId);
     this.#count(present, -1);
     this.#onGone(present);
-    for (const onGone of this.#watchers) onGone(present);
     return present;
   }
 }

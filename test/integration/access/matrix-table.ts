@@ -104,6 +104,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /topics/{topic}/stream": ["subscribe", 200],
   "GET /topic/stream": ["subscribe", 200, "topic=TOPIC"],
   "POST /stream": ["subscribe", 200, "", { topics: [{ topic: "TOPIC", since: "1m" }] }],
+  "POST /streams": ["connect", 200, "", { streams: [{ topics: ["TOPIC"] }] }],
   "GET /stream": ["subscribe", 200, "topic=TOPIC"],
   "GET /topics/{topic}/retained": ["retained", 200],
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],

@@ -161,7 +161,7 @@ it("an awaited subscription marks its user as online even if no message is read 
   const only = await client.subscribe([], { presence: "here/rui", grace: 0 });
   const topics = async () => (await read(client.retainedMessages("here/+"))).map(({ topic }) => topic).sort();
   expect(await topics()).toEqual(["here/ana", "here/rui"]);
-  expect((await people.next()).value).toEqual([]);
+  expect((await people.next()).value).toMatchObject([{ topic: "here/ana" }]);
   await Promise.all([people.close(), only.close()]);
   await expect.poll(topics).toEqual([]);
 });

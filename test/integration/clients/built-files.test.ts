@@ -12,7 +12,21 @@ import { readText } from "../../tidy/source.js";
 
 /** Internals of 1.2.0 that no entry point exported, and whose code has since been replaced. */
 const REMOVED_MODULES = ["batch-sender", "caller", "opaque-tokens", "write-order"];
-const REMOVED_EXPORTS = ["checkDelaySupport", "checkEventSupport", "JOB", "TIMER_MS_MAX", "unloadListeners"];
+const REMOVED_EXPORTS = [
+  "checkDelaySupport",
+  "checkEventSupport",
+  "JOB",
+  "TIMER_MS_MAX",
+  "unloadListeners",
+  "presenceLists",
+  "isLongBacklog",
+  "SERIAL_REQUESTS_MAX",
+  "hasChangingCredentials",
+  "warnOfEndlessWait",
+  "channel",
+  "streamName",
+  "tabs",
+];
 
 const RELEASED = readText("test/integration/clients/built-files-1.2.0.txt")
   .trim()

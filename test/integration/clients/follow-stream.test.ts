@@ -159,5 +159,5 @@ it("followStream reads a real node's stream to its end", async () => {
   expect(response.headers.get("access-control-allow-origin")).toBe("*");
   const script = await response.text();
   expect(script).not.toMatch(/\bimport\b/);
-  expect(script.length).toBeLessThan(20_000);
+  expect(script.length).toBeLessThan(22_000);
 });

@@ -124,14 +124,18 @@ describe("the list of online users (presence)", () => {
     await lists.return();
   });
 
-  it("is reloaded after a gap, and is never delivered incomplete", async () => {
+  it("is never delivered incomplete when a connection is cut", async () => {
     const kept = (topic: string): string =>
       `data: ${JSON.stringify({ id: "1-0-a", topic, offset: 0, timestamp: 0, payload: "x", retain: true })}\n\n`;
+    const watch =
+      (text: string): Deed =>
+      (_, response) =>
+        response.writeHead(200, { "jangada-applied": "watch" }).end(`event: reset\ndata: {}\n\n${text}`);
+    const ready = 'event: ready\ndata: {"id":"5-0-a"}\n\n';
     const played = await playNode(
-      stream(`id: 5-0-a~retained\n\n${kept("on/ana")}${kept("on/bia")}id: 5-0-a\n\n`),
-      stream('event: gap\ndata: {"after":"5-0-a","resumedAt":"9-0-a"}\n\n'),
-      stream(`id: 9-0-a~retained\n\n${kept("on/gone")}`, "ends"),
-      stream(`id: 9-0-a~retained\n\n${kept("on/bia")}id: 9-0-a\n\n`),
+      watch(kept("on/ana") + kept("on/bia") + ready),
+      watch(kept("on/gone")),
+      watch(kept("on/bia") + ready),
     );
     expect((await read(new Jangada(played.url).presences("on/+"), 2)).map(namesIn)).toEqual([
       "ana,bia",

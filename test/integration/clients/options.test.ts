@@ -117,7 +117,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "imports.delete": ["t"],
 };
 const READS =
-  /^(as|close|whoAmI|trace|reauthenticate|subscribe|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
+  /^(as|close|whoAmI|trace|reauthenticate|subscribe|watch|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
 
 it("the table in this file lists every client method that changes state", () => {
   const methodsOf = (owner: object): string[] => {

@@ -125,15 +125,6 @@ describe("a node that is too old for publishers", () => {
     await expect(read(client.subscribe(manyFilters, asked))).rejects.toMatchObject({ code: "unsupported" });
   });
 
-  it("still serves a presence list with many filters", async () => {
-    const old = await playNode(
-      rejects("?presenceUser= is unknown to this route, so nothing was changed: write ?presence="),
-      stream("id: 5-0-a~retained\n\nid: 5-0-a\n\n"),
-    );
-    expect(await first(new Jangada(old.url).presences(manyFilters))).toEqual([]);
-    expect(old.asked.map((url) => url.includes("presenceUser"))).toEqual([true, false]);
-  });
-
   it("makes a worker release its jobs, and throw unsupported", async () => {
     const pulled = { messages: [{ ...record, receipt: "r", attempt: 1 }], ackWaitSeconds: 30 };
     const old = await playNode(answer(200, pulled), answer(200, { stale: [] }));
@@ -148,13 +139,10 @@ describe("a node that is too old for publishers", () => {
     expect(bodies).toEqual([{ release: ["r"] }]);
   });
 
-  it("gives a presence list the payload's user, marked as unverified", async () => {
-    const payload = JSON.stringify({ user: "ana", since: 1, info: null });
-    const data = JSON.stringify({ ...record, payload, retain: true });
-    const old = await playNode(stream(`id: 5-0-a~retained\n\ndata: ${data}\n\nid: 5-0-a\n\n`));
-    expect(await first(new Jangada(old.url).presences("t"))).toMatchObject([
-      { user: "ana", isUnverified: true },
-    ]);
+  it("makes a watch and a presence list throw unsupported", async () => {
+    const client = new Jangada((await playNode(stream("id: 5-0-a\n\n"))).url);
+    await expect(first(client.watch("t"))).rejects.toMatchObject({ code: "unsupported" });
+    await expect(first(client.presences("t"))).rejects.toMatchObject({ code: "unsupported" });
   });
 });
 

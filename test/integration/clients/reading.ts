@@ -1,4 +1,4 @@
-/** A helper for reading subscriptions. */
+/** Helpers for reading subscriptions. */
 
 /** Collects the first `count` items, or all of them. */
 export async function read<Item>(
@@ -11,4 +11,14 @@ export async function read<Item>(
     if (taken.length === count) break;
   }
   return taken;
+}
+
+/** Reads in the background. `items` grows, and `failure` is set if the loop throws. */
+export function collect<Item>(source: AsyncIterable<Item>): { readonly items: Item[]; failure?: unknown } {
+  const result: ReturnType<typeof collect<Item>> = { items: [] };
+  const run = async (): Promise<void> => {
+    for await (const item of source) result.items.push(item);
+  };
+  run().catch((failure) => Object.assign(result, { failure }));
+  return result;
 }

@@ -74,7 +74,9 @@ async function changingOperations(api: Api): Promise<Operation[]> {
     .flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, it]) => ({ ...it, method: method.toUpperCase(), path })),
     )
-    .filter(({ method, operationId }) => method !== "GET" && operationId !== "postStream");
+    .filter(
+      ({ method, operationId }) => method !== "GET" && !["postStream", "sharedStreams"].includes(operationId),
+    );
 }
 
 function sent({ send }: Place, operation: Operation, change: Change, guard?: Guard): ReturnType<Send> {

@@ -149,6 +149,7 @@ it("the OpenAPI document lists every route of the API", () => {
       "POST /cluster/members",
       "POST /cluster/members/{id}/promote",
       "POST /stream",
+      "POST /streams",
       "POST /topics",
       "POST /topic/messages",
       "POST /topics/{topic}/messages",

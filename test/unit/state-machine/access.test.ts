@@ -1,9 +1,10 @@
 /** Tests access changes in the state machine: their effect on sessions, their limits and their stored records. */
 
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
 import { sessionCounts, sharedCounts } from "../../support/counts.js";
 import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -30,6 +31,27 @@ it("an access change is applied atomically, and is rejected before cluster versi
   expect(driver.result(change(user("a"), ...EVERY_KIND))).toMatchObject({ code: "user_exists" });
   expect(driver.result(change(user("a"), ...many))).toMatchObject({ code: "access_full" });
   expect(driver.machine.access.user("a")).toBeUndefined();
+});
+
+it("a change to one user visits only that user's sessions, also after a takeover and a restart", () => {
+  const driver = driverWith(user("a"), user("b"), user("c"), grant("@users", "read", "x"));
+  for (const [clientId, name] of ["1a", "2b", "3a", "4a", "2a", "3c"]) {
+    driver.apply(open(`${clientId}`, { identity: loginOf(`${name}`) }));
+  }
+  const idsOf = (name: string) => driver.machine.sessions.ofUsers([name]).map(({ clientId }) => clientId);
+  const expected = (name: string) =>
+    driver.machine.sessions.page(0, 9).flatMap((it) => (it.identity.user === name ? it.clientId : []));
+  expect(["a", "b", "c"].map(idsOf)).toEqual(["a", "b", "c"].map(expected));
+  driver.checkpoint();
+  driver.restart();
+  expect(["a", "b", "c"].map(idsOf)).toEqual(["a", "b", "c"].map(expected));
+  const listed = vi.fn();
+  const all = vi.spyOn(Sessions.prototype, "all").mockImplementation(function* () {
+    yield listed();
+  });
+  driver.apply(change(grant("a", "read", "y")), change({ op: "remove-user", name: "a" }));
+  all.mockRestore();
+  expect([listed.mock.calls, idsOf("a"), expected("a")]).toEqual([[], [], []]);
 });
 
 it("a new grant adds topics to an open subscription, and a revocation removes them and closes the connection", () => {

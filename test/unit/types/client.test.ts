@@ -88,8 +88,10 @@ it("json() returns unknown, so a payload must be checked before use", () => {
 });
 
 it("a JangadaError is an Error with a code and an optional status", () => {
-  expectTypeOf(new JangadaError("a", "b")).toExtend<Error>();
-  expectTypeOf<JangadaError["code"]>().toBeString();
+  expectTypeOf(new JangadaError("unreachable", "b")).toExtend<Error>();
+  expectTypeOf<"not_authorized" | "queue_full" | "http_502">().toExtend<JangadaError["code"]>();
+  // @ts-expect-error A misspelt code does not compile.
+  expectTypeOf((error: JangadaError) => error.code === "not_authorised").toBeFunction();
   expectTypeOf<JangadaError["status"]>().toEqualTypeOf<number | undefined>();
 });
 

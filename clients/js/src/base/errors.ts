@@ -2,6 +2,7 @@
  * The client's error class, which has a stable code for each kind of failure, and helpers that classify HTTP
  * and network errors.
  */
+import type * as Wire from "../wire.js";
 
 /**
  * Codes that the client itself produces. All others come from a node and are listed in
@@ -27,9 +28,8 @@ export type ClientErrorCode =
    */
   | "delay_ignored"
   /**
-   * A `patch` call was applied, but the patched value cannot be returned. The first response was lost, and
-   * retention had removed the resulting message by the time the client retried. From `followStream`, it means
-   * that retention has removed all messages of a stream with `until=end`.
+   * Retention has removed messages before a reader without `onGap` could read them. From `patch`, it means that
+   * the patch was applied, but its response was lost, and the resulting message was gone by the time of the retry.
    */
   | "no_longer_kept"
   /** The reply to a request reports an error. */
@@ -50,7 +50,12 @@ export type ClientErrorCode =
   /** The worker no longer holds the job's lease. This is the abort reason of the job's `signal`. */
   | "lease_lost"
   /** The arguments cannot be sent as a request. */
-  | "invalid_request";
+  | "invalid_request"
+  /** The request of `followStream` was redirected to a page, such as a login form. */
+  | "redirected";
+
+/** The code of a node's error, of the client's own, or the status of an error response without a code. */
+export type ErrorCode = Wire.Problem["code"] | ClientErrorCode | `http_${number}`;
 
 /**
  * The fields of an error response that say why a conditional write or a transaction failed. `topic` and
@@ -82,7 +87,7 @@ export interface JangadaErrorDetails extends FailedPart {
  * `code`.
  */
 export class JangadaError extends Error {
-  readonly code: string;
+  readonly code: ErrorCode;
   /** The HTTP status of the response, or `undefined` if there was no response. */
   readonly status: number | undefined;
   /** How long the node asked the client to wait before retrying, in milliseconds. */
@@ -110,7 +115,7 @@ export class JangadaError extends Error {
    */
   readonly issues: readonly SchemaIssue[] | undefined;
 
-  constructor(code: string, message: string, details: JangadaErrorDetails = {}) {
+  constructor(code: ErrorCode, message: string, details: JangadaErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.name = "JangadaError";
     this.code = code;
@@ -124,7 +129,7 @@ export class JangadaError extends Error {
   }
 }
 
-export function hasCode(failure: unknown, ...codes: readonly string[]): boolean {
+export function hasCode(failure: unknown, ...codes: readonly ErrorCode[]): boolean {
   return failure instanceof JangadaError && codes.includes(failure.code);
 }
 
@@ -192,11 +197,13 @@ export function retryAfterMsIn(header: string | null | undefined): number | unde
 }
 
 /** Parses an `application/problem+json` body (RFC 9457), omitting fields that are missing or malformed. */
-export function problemIn(text: string): FailedPart & { readonly code?: string; readonly detail?: string } {
+export function problemIn(
+  text: string,
+): FailedPart & { readonly code?: ErrorCode; readonly detail?: string } {
   try {
     const { code, detail, topic, version, part }: Readonly<Record<string, unknown>> = JSON.parse(text);
     return {
-      ...(typeof code === "string" ? { code } : {}),
+      ...(typeof code === "string" ? { code: code as ErrorCode } : {}),
       ...(typeof detail === "string" ? { detail } : {}),
       ...(typeof topic === "string" ? { topic } : {}),
       ...(typeof version === "string" || version === null ? { version } : {}),

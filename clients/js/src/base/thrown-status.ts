@@ -29,6 +29,6 @@ export function describeThrown(thrown: unknown): string {
 /** Wraps a thrown value in an error that is retried unless its status is permanent. */
 export function thrownFailure(summary: string, cause: unknown): JangadaError {
   const status = isPermanent(cause) ? errorStatusOf(cause) : undefined;
-  const code = status === undefined ? "unreachable" : `http_${status}`;
+  const code = status === undefined ? "unreachable" : (`http_${status}` as const);
   return new JangadaError(code, `${summary}: ${describeThrown(cause)}`, { status, cause });
 }

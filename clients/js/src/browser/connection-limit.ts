@@ -7,7 +7,7 @@ import { warn } from "../base/warnings.js";
 import { page } from "./page.js";
 
 const CONNECTIONS_MAX = 6;
-const REMEDY = "put several topics into one subscription, or serve HTTPS, which uses HTTP/2";
+const REMEDY = "use one token instead of several tickets, or serve HTTPS, which uses HTTP/2";
 
 /** The number of this page's streams and long polls, for each origin. */
 const longLived = new Map<string, number>();

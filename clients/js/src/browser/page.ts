@@ -15,17 +15,20 @@ export interface Channel {
   close(): void;
 }
 
-interface Page {
+interface Target {
+  addEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
+  removeEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
+}
+
+interface Page extends Target {
   readonly location?: { readonly origin: string; readonly href: string };
-  readonly document?: { readonly baseURI: string };
+  readonly document?: Target & { readonly baseURI: string };
   /** The event that is being dispatched. */
   readonly event?: { readonly type: string };
   readonly performance?: {
     getEntries?(): readonly { readonly name: string; readonly nextHopProtocol?: string }[];
   };
   readonly navigator?: { readonly locks?: Locks };
-  addEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
-  removeEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
   reportError?(error: unknown): void;
 }
 

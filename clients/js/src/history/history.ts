@@ -12,7 +12,7 @@ import { type Query, topicPath } from "../requests/address.js";
 import type { Request } from "../requests/exchange.js";
 import type { Cancellable } from "../requests/managing.js";
 import { publisherQuery, withPublisher } from "../streams/publisher-option.js";
-import type { Gap } from "../streams/stream-item.js";
+import { type Gap, gapError } from "../streams/stream-item.js";
 import {
   isReplay,
   orUnsupported,
@@ -64,7 +64,7 @@ export interface HistoryOptions extends RangeOptions, PublisherOptions, Cancella
    * milliseconds, or an RFC 3339 timestamp. Older messages are never returned.
    */
   readonly notBefore?: Date | number | string | undefined;
-  /** Called when retention removed messages before they could be read. */
+  /** Called when retention removed messages before they could be read. Without it, that throws `no_longer_kept`. */
   readonly onGap?: (gap: Gap) => void;
 }
 
@@ -113,6 +113,7 @@ export async function* historyRecords(
     // An older node ignores the `before` parameter, and can be recognized because its response has no
     // `previous` field. Check every page, because each may come from a different node.
     if (before !== undefined && !("previous" in page)) throw unsupported('"before"');
+    if (page.gap !== undefined && options.onGap === undefined) throw gapError(page.gap);
     if (page.gap !== undefined) options.onGap?.(page.gap);
     // Apply `notBefore` here too, because a 1.0.0 node ignores it.
     for (const record of page.messages.slice(0, left))

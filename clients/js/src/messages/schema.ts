@@ -196,7 +196,7 @@ export function onlyValid<Message extends TopicMessage>(
  * Returns the default `onInvalid` handler. It logs at most one warning per second, so that a broken device
  * cannot flood the log.
  */
-function consoleReporter(): OnInvalid {
+export function consoleReporter(): OnInvalid {
   let count = 0;
   let quietUntilMs = 0;
   return ({ message }) => {

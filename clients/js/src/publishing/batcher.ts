@@ -240,7 +240,7 @@ export class Batcher {
 }
 
 /** The errors with which an older node, or a proxy that blocks the route, refuses a separate batch. */
-const NO_SEPARATE_BATCHES = ["invalid_request", "not_found", "http_403", "http_404", "http_405"];
+const NO_SEPARATE_BATCHES = ["invalid_request", "not_found", "http_403", "http_404", "http_405"] as const;
 
 function isInOrder(write: Write): boolean {
   return write.topics.length > 0 && !write.isBehind;

@@ -9,6 +9,7 @@ import { WARNING_HEADER, warn } from "../base/warnings.js";
 import { connectionLimitHint, countConnection, warnIfQueued } from "../browser/connection-limit.js";
 import { networkErrorHint, noteResponse, tokenSizeHint } from "../browser/network-errors.js";
 import { isUnloading, KEEPALIVE_BYTES_MAX } from "../browser/page-unload.js";
+import { heartbeatDueInMs, onWake } from "../browser/wake.js";
 import {
   basic,
   bearer,
@@ -41,6 +42,8 @@ export interface Request {
 export const RESPONSE_MS_MAX = 12_000;
 /** The assumed upload speed (128 kbit/s), used to extend the response timeout for large request bodies. */
 const SENT_BYTES_PER_MS = 16;
+/** How long a page that wakes up waits for bytes that have arrived while it was frozen. */
+const WAKE_GRACE_MS = 250;
 
 export class Exchange {
   readonly #node: URL;
@@ -50,6 +53,9 @@ export class Exchange {
   readonly #connection = new AbortController();
   #isSilent = false;
   #uncount: (() => void) | undefined;
+  #stopWatchingWake: (() => void) | undefined;
+  /** The timer of the current wait for the server, and the date at which that wait began. */
+  #silence: { timer: ReturnType<typeof setTimeout>; readonly sinceMs: number } | undefined;
 
   constructor(node: URL, request: Request) {
     this.#node = node;
@@ -66,8 +72,9 @@ export class Exchange {
     const { credentials, headers, isLongPoll } = this.#request;
     const { token, user, password = "", isTicket } = credentials ?? {};
     warnIfQueued(this.#node);
-    if (isLongPoll || headers?.["accept"]?.includes("text/event-stream"))
-      this.#uncount = countConnection(this.#node);
+    const isStream = headers?.["accept"]?.includes("text/event-stream");
+    if (isLongPoll || isStream) this.#uncount = countConnection(this.#node);
+    if (isStream) this.#stopWatchingWake = onWake(this.#onWake);
     if (user !== undefined) return this.#send(basic(user, password));
     const sendWith = (text: string | undefined): Promise<FetchResponse> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
@@ -131,16 +138,15 @@ export class Exchange {
    * if that takes more than `silenceMsMax` milliseconds. Throws `JangadaError`.
    */
   async receive<Received>(listening: Promise<Received>, silenceMsMax = RESPONSE_MS_MAX): Promise<Received> {
-    const timer = setTimeout(() => {
-      this.#isSilent = true;
-      this.#abort();
-    }, silenceMsMax);
+    const silence = { timer: setTimeout(this.#onSilent, silenceMsMax), sinceMs: Date.now() };
+    this.#silence = silence;
     try {
       return await listening;
     } catch (cause) {
       throw this.#failure(cause);
     } finally {
-      clearTimeout(timer);
+      clearTimeout(silence.timer);
+      this.#silence = undefined;
     }
   }
 
@@ -180,7 +186,21 @@ export class Exchange {
     this.#abort();
   }
 
+  readonly #onSilent = (): void => {
+    this.#isSilent = true;
+    this.#abort();
+  };
+
+  /** Allows a stream only one missed heartbeat, counted on the wall clock, because the page may have slept. */
+  readonly #onWake = (): void => {
+    const silence = this.#silence;
+    if (silence === undefined) return;
+    clearTimeout(silence.timer);
+    silence.timer = setTimeout(this.#onSilent, Math.max(heartbeatDueInMs(silence.sinceMs), WAKE_GRACE_MS));
+  };
+
   readonly #abort = (): void => {
+    this.#stopWatchingWake?.();
     this.#uncount?.();
     this.#uncount = undefined;
     this.#connection.abort();
@@ -221,14 +241,14 @@ function withHint(failure: JangadaError, hint: string | undefined): JangadaError
   return new JangadaError(failure.code, `${failure.message}: ${hint}`, { ...failure, cause: failure.cause });
 }
 
-function problemOf(
-  { status, headers }: FetchResponse,
+export function problemOf(
+  { status, headers }: Omit<FetchResponse, "body">,
   text: string,
   isWrite: boolean,
   serverName: string,
 ): JangadaError {
   const {
-    code = `http_${status}`,
+    code = `http_${status}` as const,
     detail = `the ${serverName} responded with ${status}`,
     ...failed
   } = problemIn(text);

@@ -10,10 +10,10 @@ const EVENT_LENGTH_MAX = 64 * 1024 * 1024;
  */
 const RENEWAL_RETRY_MS = 250;
 
-interface EventHandlers {
+export interface EventHandlers {
   readonly onEvent: (event: EventSourceMessage) => void;
   /** Called for an id without data, which advances the point from which the client would resume. */
-  readonly onId: ((id: string) => void) | undefined;
+  readonly onId?: (id: string) => void;
   /** Called when the server is about to close the stream, and expects an immediate reconnect. */
   readonly onRenewal: () => void;
   readonly onComment?: (comment: string) => void;

@@ -1,16 +1,23 @@
 /** Follows a stream across disconnections: resumes from the last event id, at the same node or the next. */
-import { isRetryable, JangadaError } from "../base/errors.js";
+import { type ErrorCode, isRetryable, JangadaError } from "../base/errors.js";
 import { fullJitterMs, pause } from "../base/retry.js";
+import { page } from "../browser/page.js";
 import type { Nodes } from "../requests/nodes.js";
 import { readStream, type StreamRequest } from "./read-stream.js";
+import { readShared } from "./shared-connection.js";
 import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.js";
 
 export type ConnectionState =
   | { readonly state: "open"; readonly node: string }
   /** The connection was lost or could not be made. The next attempt is in `retryInMs` milliseconds. */
-  | { readonly state: "lost"; readonly code: string; readonly reason: string; readonly retryInMs: number };
+  | { readonly state: "lost"; readonly code: ErrorCode; readonly reason: string; readonly retryInMs: number };
+
+/** A connection's state as the client itself sees it. `scope` stands for the topics that it may read. */
+export type Connection = ConnectionState & { readonly scope?: string | undefined };
 
 const FIRST_WAIT_MS_MAX = 1_000;
+/** Streams that have lost a shared connection get the same delay, so that they reconnect in one request. */
+const delaysMs = new WeakMap<JangadaError, number>();
 
 /** Returns the delay before a stream reconnects: the server's `Retry-After`, plus a random backoff. */
 export function reconnectDelayMs({ retryAfterMs = 0 }: JangadaError, attempt: number): number {
@@ -30,7 +37,7 @@ export function follow(
   nodes: Nodes,
   request: StreamRequest,
   start: Cursor,
-  onConnection: (state: ConnectionState) => void,
+  onConnection: (state: Connection) => void,
   beforeConnecting?: (node: URL) => Promise<void>,
 ): AsyncGenerator<StreamItem, void, void> {
   let node = nodes.current;
@@ -40,11 +47,12 @@ export function follow(
     async connect(cursor, retained) {
       node = nodes.current;
       await beforeConnecting?.(node);
-      return readStream(node, { ...request, retained }, cursor);
+      const read = page.location === undefined || request.credentials.isTicket ? readStream : readShared;
+      return read(node, { ...request, retained }, cursor);
     },
-    onOpen() {
+    onOpen(scope) {
       wasOpen = true;
-      onConnection({ state: "open", node: node.origin });
+      onConnection({ state: "open", node: node.origin, scope });
     },
     onLost(
       attempt,
@@ -56,7 +64,8 @@ export function follow(
       const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
       if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
-      const retryInMs = reconnectDelayMs(failure, attempt);
+      const retryInMs = delaysMs.get(failure) ?? reconnectDelayMs(failure, attempt);
+      delaysMs.set(failure, retryInMs);
       onConnection({ state: "lost", code: failure.code, reason: failure.message, retryInMs });
       return retryInMs;
     },
@@ -74,7 +83,7 @@ export interface StreamSource {
    * `open`. If `retained` is set, the node sends the retained messages before any others.
    */
   connect(cursor: Cursor, retained: boolean): Promise<AsyncIterable<StreamItem>>;
-  onOpen(): void;
+  onOpen(scope: string | undefined): void;
   /**
    * Called when a stream's connection ends. Returns the milliseconds to wait before reconnecting, or throws
    * to give up. `attempt` counts the tries since an event was last received. `failure` is `undefined` if the
@@ -91,11 +100,16 @@ export interface StreamSource {
 async function* renewing(
   connect: () => Promise<AsyncIterable<StreamItem>>,
 ): AsyncGenerator<StreamItem, void, void> {
-  for (let isFirst = true, goesOn = true; goesOn; isFirst = false) {
+  let opened: { readonly scope?: string | undefined } | undefined;
+  for (let goesOn = true; goesOn;) {
     goesOn = false;
     for await (const item of await connect()) {
       if (item.kind === "renewal") goesOn = true;
-      else if (isFirst || item.kind !== "open") yield item;
+      else if (item.kind !== "open") yield item;
+      else if (opened === undefined || opened.scope !== item.scope) {
+        opened = item;
+        yield item;
+      }
     }
   }
 }
@@ -117,7 +131,7 @@ export async function* resuming(
     try {
       for await (const item of renewing(() => source.connect(cursor, retained))) {
         if (isOver()) return;
-        if (item.kind === "open") source.onOpen();
+        if (item.kind === "open") source.onOpen(item.scope);
         else attempt = 0;
         if (item.id !== undefined) cursor = { after: item.id };
         if (endsRetained(item)) retained = false;

@@ -64,6 +64,7 @@ async function* resumeEachPeriod(
   let { cursor, retained } = start;
   const onStart = (first: Cursor): void => {
     if (cursor === "live") cursor = first;
+    start.onStart?.(first);
   };
   for await (const signal of activePeriods(start.signal)) {
     const items = open({ cursor, retained, signal, onStart });

@@ -1,13 +1,13 @@
 /**
  * Reads one Server-Sent Events connection to a node (WHATWG HTML, 9.2), with backpressure from the caller.
  */
-import type { EventSourceMessage } from "eventsource-parser";
 import { hasCode, JangadaError } from "../base/errors.js";
 import { page } from "../browser/page.js";
-import type { Credentials } from "../credentials/credentials.js";
-import { checkedRecord, objectIn } from "../messages/message.js";
+import type { Credentials, FetchResponse } from "../credentials/credentials.js";
+import type { Query } from "../requests/address.js";
 import { Exchange, type Request } from "../requests/exchange.js";
 import { eventParser } from "./event-parser.js";
+import { itemHandlers } from "./stream-events.js";
 import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
 import {
   APPLIED_HEADER,
@@ -53,6 +53,8 @@ const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+
  * before the first of them.
  */
 export const POSITION_HEADER = "jangada-position";
+/** The SSE response header with a hash of the topics that the stream may read. */
+const SCOPE_HEADER = "jangada-scope";
 /**
  * The HTTP status of a subscription with `until: "end"` that has nothing to deliver, because it starts after
  * the message that was published with `end`.
@@ -84,21 +86,31 @@ export async function* readStream(
     const response = await exchange.begin().catch((failure: unknown) => {
       throw request.credentials.isTicket ? ticketFailure(failure) : manyFiltersFailure(failure, asked);
     });
-    if (response.status === STREAM_ENDED_STATUS) return yield { kind: "end" };
-    checkApplied(asked.query ?? {}, response.headers.get(APPLIED_HEADER));
-    const newest = response.headers.get(POSITION_HEADER) ?? undefined;
-    yield { kind: "open", id: startOf(request, cursor, newest) };
-    const itemsIn = streamParser(request.tellsPlaces);
+    yield openingItem(request, cursor, response);
+    const itemsIn = streamParser(request.tellsPlaces, request.more?.watch);
     for await (const part of exchange.textOf(response, SILENCE_MS_MAX)) yield* itemsIn(part);
   } catch (failure) {
-    if (isUnknownInput(failure, "publisher")) throw unsupported('"publisher"');
-    if (!request.more?.presenceUser || !isUnknownInput(failure, "presenceUser")) throw failure;
-    // An older node still serves the presence list, whose entries are then marked as unverified.
-    exchange.end();
-    yield* readStream(node, { ...request, more: { ...request.more, presenceUser: false } }, cursor);
+    const unknown = ["publisher", "presenceUser", "watch"].find((name) => isUnknownInput(failure, name));
+    throw unknown === undefined ? failure : unsupported(`"${unknown}"`);
   } finally {
     exchange.end();
   }
+}
+
+type Asked = Pick<StreamRequest, "retained" | "more">;
+
+/** Returns a stream's first item. Throws `unsupported` if the node has ignored an option. */
+export function openingItem(
+  request: Asked,
+  cursor: Cursor,
+  { status, headers }: Omit<FetchResponse, "body">,
+): StreamItem {
+  if (status === STREAM_ENDED_STATUS) return { kind: "end" };
+  checkApplied(queryOf(request, cursor), headers.get(APPLIED_HEADER));
+  const id = request.more?.watch
+    ? undefined
+    : startOf(request, cursor, headers.get(POSITION_HEADER) ?? undefined);
+  return { kind: "open", id, scope: headers.get(SCOPE_HEADER) ?? undefined };
 }
 
 /**
@@ -116,19 +128,10 @@ export function ticketFailure(failure: unknown): unknown {
  * completed so far. It throws `bad_answer` on a malformed event. With `tellsPlaces`, it also reports `id:`
  * lines that come without an event.
  */
-export function streamParser(tellsPlaces = false): (text: string) => StreamItem[] {
+export function streamParser(tellsPlaces = false, isWatch = false): (text: string) => StreamItem[] {
   const ready: StreamItem[] = [];
-  const parse = eventParser({
-    // The node sends heartbeats as SSE comments. Each contains an event id, and confirms that all messages up
-    // to that id have been sent, including retained ones. The empty comment at the start of a stream is not a
-    // heartbeat.
-    onComment: (upTo) => {
-      if (upTo !== "") ready.push({ kind: "idle", upTo });
-    },
-    onRenewal: () => ready.push({ kind: "renewal" }),
-    onEvent: (event) => ready.push(...itemsOf(event)),
-    onId: tellsPlaces ? (id) => ready.push({ kind: "place", id }) : undefined,
-  });
+  const { onId, ...handlers } = itemHandlers((item) => ready.push(item), isWatch);
+  const parse = eventParser(tellsPlaces ? { ...handlers, onId } : handlers);
   return (text) => {
     parse(text);
     return ready.splice(0);
@@ -136,20 +139,23 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
 }
 
 /**
- * Builds the HTTP request for an SSE subscription that starts at `cursor`. The start goes in the query
- * string, because a `Last-Event-ID` header would make every cross-origin connection need a CORS preflight.
+ * Returns the parameters of a stream that starts at `cursor`. The start is among them, because a `Last-Event-ID`
+ * header would make every cross-origin connection need a CORS preflight.
  */
-function httpRequest(
-  { filters, retained, more = {}, credentials, signal }: StreamRequest,
-  cursor: Cursor,
-): Request {
-  const from = typeof cursor === "object" ? cursor.after : cursor === "earliest" ? cursor : undefined;
-  return withFilters(filters, {
-    query: { format: "json", retained, from, ...streamQuery(more, cursor === "live") },
-    headers: { accept: acceptedStreamTypes() },
-    credentials,
-    signal,
-  });
+export function queryOf({ retained, more = {} }: Asked, cursor: Cursor): Query {
+  const start = typeof cursor === "object" ? cursor.after : cursor === "earliest" ? cursor : undefined;
+  return {
+    format: "json",
+    retained,
+    [more.watch ? "resume" : "from"]: start,
+    ...streamQuery(more, cursor === "live"),
+  };
+}
+
+function httpRequest(request: StreamRequest, cursor: Cursor): Request {
+  const { filters, credentials, signal } = request;
+  const headers = { accept: acceptedStreamTypes() };
+  return withFilters(filters, { query: queryOf(request, cursor), headers, credentials, signal });
 }
 
 /** The most filters, and the most characters of them, that every release accepts in the URL of a stream. */
@@ -188,26 +194,4 @@ export function startOf(
 ): string | undefined {
   if (cursor === "live") return newest === undefined || !retained ? newest : `${newest}${RETAINED_PENDING}`;
   return cursor === "earliest" ? undefined : cursor.after;
-}
-
-function itemsOf({ event = "message", id, data }: EventSourceMessage): StreamItem[] {
-  switch (event) {
-    case "message":
-      return [{ kind: "message", id, record: checkedRecord(objectIn(data)) }];
-    case "gap": {
-      const { after, resumedAt, nothingLeft } = objectIn(data);
-      const gap = {
-        after: String(after),
-        resumedAt: String(resumedAt),
-        ...(nothingLeft === true && { nothingLeft }),
-      };
-      return [{ kind: "gap", id, gap }];
-    }
-    case "deleted":
-    case "end":
-      return [{ kind: event }];
-    default:
-      // Unknown events from a newer node are ignored, as EventSource does.
-      return [];
-  }
 }

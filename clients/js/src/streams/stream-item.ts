@@ -1,4 +1,5 @@
 /** Types and helpers for the items and cursors of a stream. */
+import { JangadaError } from "../base/errors.js";
 import type { MessageRecord } from "../messages/message.js";
 import type * as Wire from "../wire.js";
 
@@ -15,14 +16,35 @@ export interface Gap extends Wire.Gap {
   readonly nothingLeft?: boolean;
 }
 
+/** Returns the error for a reader that has not said how to handle a gap. */
+export function gapError({ after, resumedAt }: Gap): JangadaError {
+  return new JangadaError(
+    "no_longer_kept",
+    `the messages after ${after} and up to ${resumedAt} are no longer stored: pass onGap to go on without them`,
+  );
+}
+
+/** The changes that take a watch from one complete state to the next. */
+export interface Round {
+  readonly kind: "round";
+  readonly id: string;
+  /** Whether all earlier values are removed first. */
+  readonly isReset: boolean;
+  readonly records: readonly MessageRecord[];
+  readonly removed: readonly string[];
+  /** Identifies the whole resulting state. Only the first round of a resumed watch has it. */
+  readonly checksum?: number | undefined;
+}
+
 /**
  * One event of an SSE subscription: a message, or a notice such as a heartbeat. If it has an `id`, the
  * subscription can be resumed from there. It must be plain data, because events are posted to other browser
  * tabs.
  */
 export type StreamItem =
-  /** The SSE connection has opened. It will deliver the messages that follow the event id `id`. */
-  | { readonly kind: "open"; readonly id: string | undefined }
+  /** The SSE connection has opened. It delivers the messages after `id`, of the topics that `scope` stands for. */
+  | { readonly kind: "open"; readonly id: string | undefined; readonly scope?: string | undefined }
+  | Round
   | { readonly kind: "message"; readonly id: string | undefined; readonly record: MessageRecord }
   | { readonly kind: "gap"; readonly id: string | undefined; readonly gap: Gap }
   /**

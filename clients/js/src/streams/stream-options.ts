@@ -7,7 +7,6 @@
 import { hasCode, JangadaError } from "../base/errors.js";
 import type { PublisherOptions } from "../messages/message.js";
 import type { Query } from "../requests/address.js";
-import type { Gap } from "./stream-item.js";
 
 export interface ReplayOptions {
   /**
@@ -62,14 +61,16 @@ export interface StreamOptions extends ReplayOptions, PresenceOptions, Publisher
 export interface StreamParameters extends StreamOptions {
   /** Whether the node verifies the user of each retained message, for a presence list. */
   readonly presenceUser?: boolean | undefined;
+  /** Whether the stream has the retained messages and their changes, instead of published messages. */
+  readonly watch?: boolean | undefined;
 }
 
 /**
  * The SSE response header in which a node confirms which of the parameters `last`, `since`, `presence`,
- * `until`, `latest` and `publisher` it applied. It lets the client detect an older node that ignores them.
+ * `until`, `latest`, `publisher` and `watch` it applied. It lets the client detect an older node that ignores them.
  */
 export const APPLIED_HEADER = "jangada-applied";
-const CHECKED = ["last", "since", "presence", "until", "latest", "publisher"] as const;
+const CHECKED = ["last", "since", "presence", "until", "latest", "publisher", "watch"] as const;
 
 export function isReplay({ last, since }: ReplayOptions): boolean {
   return last !== undefined || since !== undefined;
@@ -111,6 +112,7 @@ export function streamQuery(options: StreamParameters, isFirst: boolean): Query 
     latest: options.latest,
     publisher: options.publisher ? true : undefined,
     presenceUser: options.presenceUser,
+    watch: options.watch ? true : undefined,
     waitForAccess: options.waitForAccess ? true : undefined,
   };
 }
@@ -128,16 +130,6 @@ export function checkApplied(query: Query, header: string | null | undefined): v
 
 export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
-
-/**
- * Logs a warning if a subscription with `until: "end"` may wait forever, because retention may have removed
- * the final message that it waits for. It does not throw, because that message may also be yet to come. This
- * is the default `onGap` handler.
- */
-export function warnOfEndlessWait({ nothingLeft }: Gap): void {
-  // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.
-  if (nothingLeft) console.warn(`Jangada: ${NO_LONGER_KEPT}`);
-}
 
 export function unsupported(what: string): JangadaError {
   return new JangadaError("unsupported", `the node is too old for ${what}: upgrade all nodes`);

@@ -6,25 +6,15 @@
  * connecting.
  */
 
-import { identityAt } from "../authentication/login.js";
-import { isRetryable } from "../base/errors.js";
-import { fullJitterMs, pause } from "../base/retry.js";
-import { Nodes } from "../requests/nodes.js";
+import type { Nodes } from "../requests/nodes.js";
 import { type ConnectionState, follow } from "../streams/follow.js";
 import type { StreamRequest } from "../streams/read-stream.js";
 import { type Cursor, endsRetained, isLast, type StreamItem } from "../streams/stream-item.js";
 import { onLoginChange } from "../tabs/login-changes.js";
 import type { ReadFrom } from "../tabs/shared-stream.js";
-import { streamName, type Tabs } from "../tabs/tabs.js";
-
-/**
- * The maximum random delay before resubscribing when a node reports a different logged-in user or different
- * permissions. Nodes behind a load balancer may briefly disagree about these. Without a delay, the
- * subscription would then restart in a tight loop.
- */
-const RESTART_MS_MAX = 1_000;
-
-class IdentityChanged extends Error {}
+import { streamName } from "../tabs/tab-ports.js";
+import type { Tabs } from "../tabs/tabs.js";
+import { IdentityChanged, pinIdentity } from "./cookie-identity.js";
 
 export interface CookieStream extends StreamRequest {
   readonly nodes: Nodes;
@@ -70,7 +60,7 @@ export async function* followWithCookie(
       }
     } catch (failure) {
       if (!(failure instanceof IdentityChanged)) throw failure;
-      await pause(fullJitterMs(1, RESTART_MS_MAX), identityChange.signal);
+      await failure.pause(identityChange.signal);
     } finally {
       stopListening();
       stream.signal.removeEventListener("abort", end);
@@ -85,30 +75,10 @@ async function* followUnderOneIdentity(
 ): AsyncGenerator<StreamItem, void, void> {
   const { nodes, tabs, onConnection } = stream;
   if (tabs === undefined) return yield* follow(nodes, stream, start, onConnection);
-  // Ask the node who is logged in, because only tabs with the same user may share a connection. This request
-  // can fail, for example if the node is down or a proxy blocks the route. This tab then uses its own
-  // connection.
-  const identity = await fetchIdentityKey(nodes.current, stream).catch(() => undefined);
-  const readFrom: ReadFrom = (cursor, signal, onState, retained = false) => {
-    const request = { ...stream, signal, retained };
-    return follow(nodes, request, cursor, onState, async (node) => {
-      const now = await fetchIdentityKey(node, request).catch((failure: unknown) => {
-        if (identity !== undefined && isRetryable(failure)) throw failure;
-      });
-      if (now !== identity) throw new IdentityChanged();
-    });
-  };
+  const { key: identity, check } = await pinIdentity(nodes.current, stream.credentials, stream.signal);
+  const readFrom: ReadFrom = (cursor, signal, onState, retained = false) =>
+    follow(nodes, { ...stream, signal, retained }, cursor, onState, check?.(signal));
   const how = [start, stream.signal, onConnection, stream.retained] as const;
   if (identity === undefined) return yield* readFrom(...how);
   yield* tabs.read(streamName(nodes, identity, stream.filters, stream.more), readFrom, ...how, onStart);
-}
-
-/**
- * Asks the node for the client's user name and read permissions, and returns them as one string. Browser tabs
- * with the same string receive the same messages, so they can share a stream. Returns `null` if the cluster
- * has no access control.
- */
-async function fetchIdentityKey(node: URL, { credentials, signal }: StreamRequest): Promise<string | null> {
-  const { open, user, admin, read, denied } = await identityAt(new Nodes([node]), { credentials, signal }, 0);
-  return open ? null : JSON.stringify([user, admin, [...read].sort(), ...(denied?.read ?? [])]);
 }

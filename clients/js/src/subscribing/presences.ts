@@ -1,9 +1,6 @@
-/** Maintains the list of who is online, based on the retained messages that match a set of filters. */
+/** Reads who is online from the retained messages of presence topics. */
 
-import { pause } from "../base/retry.js";
 import { type MessageRecord, type Publisher, TopicMessage } from "../messages/message.js";
-import type { ConnectionState } from "../streams/follow.js";
-import type { Cursor, StreamItem } from "../streams/stream-item.js";
 
 export interface Presence {
   readonly topic: string;
@@ -27,67 +24,7 @@ export interface Presence {
   readonly info: string | null;
 }
 
-export interface PresenceSource {
-  /**
-   * Reads the current list of online clients, which is stored as retained messages, and passes each message
-   * to `onRetained`. Resolves with the event id from which to subscribe to changes in the list, or with
-   * `undefined` if aborted.
-   */
-  snapshot(onRetained: (record: MessageRecord) => void, onOpen: () => void): Promise<Cursor | undefined>;
-  changes(
-    cursor: Cursor,
-    signal: AbortSignal,
-    onConnection: (state: ConnectionState) => void,
-  ): AsyncIterable<StreamItem>;
-}
-
-/**
- * Yields the full list of online clients, longest online first, at the start and after each change.
- *
- * Changes arrive as messages, and missing one could leave an offline client listed. The whole list is
- * therefore reloaded after a disconnect, or if retention has removed unread messages.
- */
-export async function* presenceLists(
-  source: PresenceSource,
-  signal: AbortSignal,
-  onConnection: (state: ConnectionState) => void,
-): AsyncGenerator<readonly Presence[], void, void> {
-  while (!signal.aborted) {
-    const present = new Map<string, Presence>();
-    const apply = (record: MessageRecord): boolean => {
-      if (record.payload === "") return present.delete(record.topic);
-      present.set(record.topic, presenceIn(record));
-      return true;
-    };
-    const list = (): Presence[] =>
-      [...present.values()].sort((a, b) => a.since.getTime() - b.since.getTime());
-    const cursor = await source.snapshot(apply, () => present.clear());
-    if (cursor === undefined) return;
-    yield list();
-    const round = new AbortController();
-    const end = (): void => round.abort();
-    let waitMs = 0;
-    const watch = (state: ConnectionState): void => {
-      onConnection(state);
-      if (state.state === "open") return;
-      waitMs = state.retryInMs;
-      end();
-    };
-    signal.addEventListener("abort", end);
-    try {
-      if (signal.aborted) return;
-      for await (const item of source.changes(cursor, round.signal, watch)) {
-        if (item.kind === "gap") break;
-        if (item.kind === "message" && item.record.retain === true && apply(item.record)) yield list();
-      }
-    } finally {
-      signal.removeEventListener("abort", end);
-    }
-    await pause(waitMs, signal);
-  }
-}
-
-function presenceIn(record: MessageRecord): Presence {
+export function presenceIn(record: MessageRecord): Presence {
   const message = new TopicMessage(record);
   const { topic, publisher, publishedAt } = message;
   const text = message.text();

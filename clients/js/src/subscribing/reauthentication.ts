@@ -2,68 +2,79 @@
  * Restarts a client's subscriptions when the application has a new token or ticket. A connection keeps the
  * permissions with which it was opened, so only a new one can gain or lose a topic.
  */
-import type { Token } from "../credentials/credentials.js";
-import { isLast, RETAINED_PENDING, type StreamItem } from "../streams/stream-item.js";
-import type { Subscribed, SubscribeOptions } from "./subscribing.js";
+import type { Connection } from "../streams/follow.js";
+import { type Cursor, isLast, RETAINED_PENDING, type StreamItem } from "../streams/stream-item.js";
+import type { SubscribeOptions } from "./subscribing.js";
 
-type Items<Item> = AsyncGenerator<Item, void, void>;
+type Items = AsyncGenerator<StreamItem, void, void>;
 
 export class Reauthentication {
-  /** Has one controller for each running subscription. Aborting it closes the current connection. */
-  readonly #connections = new Set<AbortController>();
+  readonly #listeners = new Set<() => void>();
 
   /** Closes the connections of all running subscriptions, which then open new ones. */
   restartAll(): void {
-    for (const connection of [...this.#connections]) connection.abort();
+    for (const restart of [...this.#listeners]) restart();
+  }
+
+  /** Calls `restart` at each `restartAll`, until the returned function is called. */
+  onRestart(restart: () => void): () => void {
+    this.#listeners.add(restart);
+    return () => this.#listeners.delete(restart);
   }
 
   /**
-   * Yields the items of `open`, and calls it again after each `restartAll`. It ends when `open` ends by itself,
-   * or when `signal` is aborted.
-   */
-  async *restarting<Item>(
-    signal: AbortSignal | undefined,
-    open: (signal: AbortSignal) => Items<Item>,
-  ): Items<Item> {
-    while (signal?.aborted !== true) {
-      const connection = new AbortController();
-      const close = (): void => connection.abort();
-      signal?.addEventListener("abort", close);
-      this.#connections.add(connection);
-      try {
-        yield* open(connection.signal);
-      } finally {
-        this.#connections.delete(connection);
-        signal?.removeEventListener("abort", close);
-      }
-      if (!connection.signal.aborted) return;
-    }
-  }
-
-  /**
-   * Like `restarting`, for a subscription to messages, which resumes after the last item that it has yielded.
-   * With `retained`, it asks for the retained messages again, because it has not had those of a new topic.
+   * Yields the items of a subscription, and opens it again after its last item when its credentials `mayChange` and
+   * `restartAll` is called. With `retained`, that sends the retained messages again. So such a subscription is also
+   * opened again whenever it may lack one: after a gap, and when a connection may read other topics than the last.
    */
   async *resuming(
     options: SubscribeOptions,
-    open: (options: SubscribeOptions) => Items<StreamItem>,
-  ): Items<StreamItem> {
+    mayChange: boolean,
+    open: (options: SubscribeOptions, onStart: (cursor: Cursor) => void) => Items,
+  ): Items {
+    const { retained, signal } = options;
     let lastId: string | undefined;
-    const resume = (signal: AbortSignal): Items<StreamItem> => {
-      if (lastId === undefined) return open({ ...options, signal });
-      const from = options.retained ? lastId.replace(RETAINED_PENDING, "") + RETAINED_PENDING : lastId;
-      return open({ ...options, from, signal });
+    let gapThrough: string | undefined;
+    const onStart = (cursor: Cursor): void => {
+      if (typeof cursor === "object") lastId ??= cursor.after;
     };
-    for await (const item of this.restarting(options.signal, resume)) {
-      lastId = item.id ?? lastId;
-      yield item;
-      if (isLast(item)) return;
+    while (signal?.aborted !== true) {
+      const turn = new AbortController();
+      const restart = (): void => turn.abort();
+      let first: Connection | undefined;
+      // The retained messages with which a subscription begins already make up for a gap at its start.
+      let isAtStart = true;
+      const onConnection = (state: Connection): void => {
+        if (state.state === "lost") isAtStart &&= first === undefined;
+        else if (first === undefined) first = state;
+        else if (retained && first.state === "open" && first.scope !== state.scope) restart();
+        options.onConnection?.(state);
+      };
+      const from = lastId && (retained ? lastId.replace(RETAINED_PENDING, "") + RETAINED_PENDING : lastId);
+      const stopListening = mayChange ? this.onRestart(restart) : undefined;
+      signal?.addEventListener("abort", restart);
+      try {
+        for await (const item of open(
+          { ...options, ...(from && { from }), onConnection, signal: turn.signal },
+          onStart,
+        )) {
+          lastId = item.id ?? lastId;
+          if (item.kind === "message" && item.id !== undefined) isAtStart = false;
+          if (item.kind === "gap") {
+            // A stream of several topics reports a gap again if it reconnects before the next message.
+            if (gapThrough === item.gap.resumedAt) continue;
+            gapThrough = item.gap.resumedAt;
+            if (retained && !isAtStart) restart();
+          }
+          yield item;
+          if (isLast(item)) return;
+          if (turn.signal.aborted) break;
+        }
+      } finally {
+        stopListening?.();
+        signal?.removeEventListener("abort", restart);
+      }
+      if (!turn.signal.aborted) return;
     }
   }
-}
-
-/** Returns whether a function supplies a subscription's ticket or token. Other credentials cannot change. */
-export function hasChangingCredentials(subscribed: Subscribed, token: Token | undefined): boolean {
-  const source = typeof subscribed === "object" && "ticket" in subscribed ? subscribed.ticket : token;
-  return typeof source === "function";
 }

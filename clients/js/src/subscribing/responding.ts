@@ -2,6 +2,7 @@
 import { JangadaError } from "../base/errors.js";
 import type { Lifetime } from "../base/lifetime.js";
 import type { OptionChecks } from "../base/options.js";
+import { warn } from "../base/warnings.js";
 import type { PublisherOptions, TopicMessage } from "../messages/message.js";
 import { type AnySchema, checked, checkSchema } from "../messages/schema.js";
 import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "../publishing/publishing.js";
@@ -140,6 +141,11 @@ async function replyToAll(
   } finally {
     await Promise.all(open);
   }
+}
+
+/** A responder goes on after a gap, because those requests have timed out long ago. */
+export function warnOfMissedRequests(): void {
+  warn("a responder has missed requests that are no longer stored, and goes on with newer ones");
 }
 
 function logError(error: unknown, { topic }: TopicMessage): void {

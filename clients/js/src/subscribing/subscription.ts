@@ -1,5 +1,5 @@
 /** Wraps a stream in an async iterator that can be awaited until it is connected, and closed at any time. */
-import { JangadaError } from "../base/errors.js";
+import { type ErrorCode, JangadaError } from "../base/errors.js";
 import { closedError, type Lifetime } from "../base/lifetime.js";
 import type { ConnectionState } from "../streams/follow.js";
 
@@ -51,17 +51,16 @@ class Loop<Item> {
   readonly #isTooLate: boolean;
   readonly #over = new AbortController();
   /**
-   * Results that were read from the underlying async generator, but not yet given to the application.
-   * `await subscribe()` has to start reading, because a generator does not run, and so does not connect,
-   * until it is read. The results are kept here for the application's first `next()` calls.
+   * The first result, while the application has not asked for it. `await subscribe()` has to start reading, because a
+   * generator does not run, and so does not connect, until it is read.
    */
-  readonly #ahead: Step<Item>[] = [];
+  #ahead: Step<Item> | undefined;
   #items: AsyncGenerator<Item, void, void> | undefined;
   #last: Step<Item> | undefined;
   #onOpen = ignore;
   #leaveClient: () => void = ignore;
   #isOpen = false;
-  #lost: { readonly code: string; readonly reason: string } | undefined;
+  #lost: { readonly code: ErrorCode; readonly reason: string } | undefined;
 
   constructor(source: Source<Item>, options: LoopOptions, lifetime: Lifetime) {
     this.#lifetime = lifetime;
@@ -71,15 +70,13 @@ class Loop<Item> {
   }
 
   next(): Step<Item> {
-    return this.#ahead.shift() ?? this.#step();
+    const step = this.#ahead ?? this.#step();
+    this.#ahead = undefined;
+    return step;
   }
 
-  /**
-   * Waits until the subscription is connected. The underlying async generator runs only when it is read, so
-   * this calls its `next()` up to `steps` times to make it connect. The results are queued for the
-   * application to read later.
-   */
-  async open(steps: number): Promise<void> {
+  /** Waits until the subscription is connected. */
+  async open(): Promise<void> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const opened = new Promise<void>((resolve, reject) => {
@@ -91,12 +88,8 @@ class Loop<Item> {
     try {
       // The subscription connects on the first `next()` call. If the application has already made that call,
       // just wait for the connection instead of calling `next()` again.
-      if (this.#last !== undefined && !this.#isOpen) return void (await Promise.race([opened, this.#last]));
-      for (let left = steps; left > 0 && !this.#isOpen; left -= 1) {
-        const step = this.#step();
-        this.#ahead.push(step);
-        await Promise.race([opened, step]);
-      }
+      if (this.#last === undefined) this.#ahead = this.#step();
+      if (!this.#isOpen) await Promise.race([opened, this.#ahead ?? this.#last]);
     } finally {
       clearTimeout(timer);
     }
@@ -109,7 +102,7 @@ class Loop<Item> {
   readonly close = async (): Promise<void> => {
     this.#release();
     this.#over.abort();
-    this.#ahead.length = 0;
+    this.#ahead = undefined;
     await this.#items?.return();
   };
 
@@ -141,7 +134,7 @@ class Loop<Item> {
       this.#isOpen = true;
       this.#onOpen();
     }
-    this.#options.onConnection?.(state);
+    this.#options.onConnection?.(state.state === "open" ? { state: "open", node: state.node } : state);
   };
 
   #giveUp(): JangadaError {
@@ -180,15 +173,11 @@ function asObservable<Item>(items: Subscription<Item>): object {
 /**
  * Turns the async generator function `source` into a subscription, which connects when first awaited or
  * iterated. `source` must not throw synchronously.
- *
- * A generator runs only when it is read. So awaiting the subscription reads up to `steps` items ahead to make
- * it connect, and keeps them for the application.
  */
 export function subscription<Item>(
   source: Source<Item>,
   options: LoopOptions,
   lifetime: Lifetime,
-  steps = 1,
 ): PendingSubscription<Item> {
   const loop = new Loop(source, options, lifetime);
   const open: Subscription<Item> = {
@@ -203,7 +192,7 @@ export function subscription<Item>(
   // Connects once, and resolves with the result of `await subscribe()`. That result, `open`, is the
   // subscription without its `then` method. With the method, `await` would treat the result as another
   // promise and never finish.
-  const opened = (): Promise<Subscription<Item>> => (opening ??= loop.open(steps).then(() => open));
+  const opened = (): Promise<Subscription<Item>> => (opening ??= loop.open().then(() => open));
   return {
     ...open,
     ...asObservable(open),

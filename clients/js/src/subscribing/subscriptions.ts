@@ -1,41 +1,66 @@
-/** Opens the subscriptions and presence lists of one client or view, and reconnects them after a new token. */
+/** Opens the subscriptions, watches and presence lists of one client or view, and reconnects them after a new token. */
 
+import { warn } from "../base/warnings.js";
 import { TopicMessage } from "../messages/message.js";
-import { warnOfEndlessWait } from "../streams/stream-options.js";
-import type { Presence } from "./presences.js";
-import { hasChangingCredentials, Reauthentication } from "./reauthentication.js";
-import { type PresencesOptions, type Subscribed, type SubscribeOptions, Subscriber } from "./subscribing.js";
+import { type Gap, gapError } from "../streams/stream-item.js";
+import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "../watching/watch.js";
+import type { WatchedValues } from "../watching/watched-values.js";
+import { type Presence, presenceIn } from "./presences.js";
+import { Reauthentication } from "./reauthentication.js";
+import type { StreamClient, Subscribed } from "./stream-target.js";
+import { type SubscribeOptions, Subscriber } from "./subscribing.js";
 
-type Client = ConstructorParameters<typeof Subscriber>[0];
+export type PresencesOptions = Omit<WatchOptions, "latest">;
 
 export class Subscriptions {
-  readonly #client: Client;
+  readonly #client: WatchClient;
   readonly #reauthentication = new Reauthentication();
 
-  constructor(client: Client) {
-    this.#client = client;
+  constructor(client: StreamClient) {
+    this.#client = { ...client, onRestart: (restart) => this.#reauthentication.onRestart(restart) };
   }
 
   async *messages(filters: Subscribed, options: SubscribeOptions): AsyncGenerator<TopicMessage, void, void> {
-    const open = (own: SubscribeOptions) => new Subscriber(this.#client, filters, own).items();
-    const mayChange = hasChangingCredentials(filters, options.token ?? this.#client.credentials.token);
-    for await (const item of mayChange ? this.#reauthentication.resuming(options, open) : open(options)) {
+    const { retained, latest, onGap = retained || latest ? warnOfGap : throwAtGap } = options;
+    const token = options.token ?? this.#client.credentials.token;
+    const source = typeof filters === "object" && "ticket" in filters ? filters.ticket : token;
+    const items = this.#reauthentication.resuming(options, typeof source === "function", (own, onStart) =>
+      new Subscriber(this.#client, filters, own).items(onStart),
+    );
+    for await (const item of items) {
       if (item.kind === "message") yield new TopicMessage(item.record, item.id === undefined);
-      else if (item.kind === "gap") (options.onGap ?? warnOfEndlessWait)(item.gap);
+      else if (item.kind === "gap") onGap(item.gap);
     }
   }
 
+  values(filters: Subscribed, options: WatchOptions): AsyncGenerator<WatchedValues, void, void> {
+    return watchValues(this.#client, filters, options);
+  }
+
+  /** Yields the full list of online clients, longest online first. */
   async *presences(
     filters: Subscribed,
     options: PresencesOptions,
   ): AsyncGenerator<readonly Presence[], void, void> {
-    yield* this.#reauthentication.restarting(options.signal, (signal) =>
-      new Subscriber(this.#client, filters, { ...options, signal }).presences(),
-    );
+    for await (const present of watchMaps(
+      this.#client,
+      filters,
+      { ...options, presenceUser: true },
+      presenceIn,
+    ))
+      yield [...present.values()].sort((a, b) => a.since.getTime() - b.since.getTime());
   }
 
   /** Reconnects all of them. */
   restart(): void {
     this.#reauthentication.restartAll();
   }
+}
+
+function throwAtGap(gap: Gap): never {
+  throw gapError(gap);
+}
+
+function warnOfGap(): void {
+  warn("a subscription has missed messages that are no longer stored, and goes on with the current values");
 }

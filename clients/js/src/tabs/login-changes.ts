@@ -3,7 +3,7 @@
  * scripts cannot observe an HttpOnly cookie.
  */
 import type { Channel } from "../browser/page.js";
-import { channel } from "./tabs.js";
+import { channel } from "./tab-ports.js";
 
 type Listener = (hasUserLeft: boolean) => void;
 

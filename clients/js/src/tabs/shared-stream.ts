@@ -8,10 +8,11 @@
  */
 
 import { Condition } from "../base/condition.js";
-import type { Channel, Locks } from "../browser/page.js";
+import type { Channel } from "../browser/page.js";
 import type { ConnectionState } from "../streams/follow.js";
 import type { Cursor, StreamItem } from "../streams/stream-item.js";
-import { TabElection } from "./tab-election.js";
+import { HELLO_MS_MAX, TabElection } from "./tab-election.js";
+import type { TabPorts } from "./tab-ports.js";
 import { isAtOrBefore, type Mark, Tail } from "./tail.js";
 
 type TabMessage =
@@ -51,27 +52,6 @@ export type ReadFrom = (
   retained?: boolean,
 ) => AsyncGenerator<StreamItem, void, void>;
 
-export interface TabPorts {
-  readonly locks: Locks;
-  /**
-   * Opens the BroadcastChannel called `name`, and calls `receive` with each message that another browser tab
-   * posts to it.
-   */
-  readonly channel: (name: string, receive: (message: unknown) => void) => Channel;
-}
-
-/**
- * How long a browser tab waits for another tab to send it the recent events of their shared stream. After
- * this time, it connects to a node itself.
- */
-const HELLO_MS_MAX = 1_000;
-/**
- * If the browser tab that holds the shared connection sends nothing for this long, it is considered frozen,
- * and another tab takes over.
- */
-const SILENCE_MS_MAX = 40_000;
-const SILENCE_CHECK_MS = 5_000;
-
 /** One subscription in this browser tab that reads from a stream shared by all tabs. */
 interface Reader {
   /**
@@ -106,10 +86,8 @@ export class SharedStream {
   readonly #readers = new Set<Reader>();
   readonly #changed = new Condition();
   readonly #over = new AbortController();
-  readonly #watch: ReturnType<typeof setInterval>;
   #tail: Tail | undefined;
   #state: ConnectionState | undefined;
-  #heardAtMs = performance.now();
   /**
    * Browser tabs queue for a Web Lock, and its holder opens the SSE connection for all of them. This promise
    * is set once this tab has joined that queue.
@@ -126,7 +104,6 @@ export class SharedStream {
     this.#onEnd = onEnd;
     this.#channel = channel(name, (message) => this.#receive(message as TabMessage));
     this.#election = new TabElection(locks, name, (signal) => this.#lead(signal));
-    this.#watch = setInterval(() => this.#replaceFrozen(), SILENCE_CHECK_MS);
     this.#channel.postMessage({ kind: "hello" } satisfies TabMessage);
   }
 
@@ -336,7 +313,7 @@ export class SharedStream {
   }
 
   #receive(message: TabMessage): void {
-    if (message.kind !== "hello") this.#heardAtMs = performance.now();
+    if (message.kind !== "hello") this.#election.onHeard();
     switch (message.kind) {
       case "hello":
         this.#sendTail();
@@ -385,17 +362,9 @@ export class SharedStream {
     this.#channel.postMessage(message);
   }
 
-  #replaceFrozen(): void {
-    if (this.#turn === undefined || this.#election.isLeader) return;
-    if (performance.now() - this.#heardAtMs < SILENCE_MS_MAX) return;
-    this.#heardAtMs = performance.now();
-    this.#election.takeOver();
-  }
-
   #end(): void {
     if (this.#over.signal.aborted) return;
     this.#over.abort();
-    clearInterval(this.#watch);
     this.#channel.close();
     this.#onEnd();
   }

@@ -3,6 +3,13 @@
  * tab (W3C Web Locks, 2.4).
  */
 import type { Locks } from "../browser/page.js";
+import { heartbeatDueInMs, onWake } from "../browser/wake.js";
+
+/** How long a new tab waits for the leader's reply before it connects to a node itself. */
+export const HELLO_MS_MAX = 1_000;
+/** A leader that sends nothing for this long is considered frozen, and another tab takes over. */
+const SILENCE_MS_MAX = 40_000;
+const SILENCE_CHECK_MS = 5_000;
 
 export class TabElection {
   readonly #locks: Locks;
@@ -11,6 +18,9 @@ export class TabElection {
   #isLeader = false;
   #stealsNext = false;
   #queue = new AbortController();
+  #heardAtMs = 0;
+  /** The same on the wall clock, which goes on while the device sleeps. */
+  #heardAtDateMs = 0;
 
   /**
    * Prepares an election among browser tabs, decided by the Web Lock `name`. The winning tab runs `work`,
@@ -36,6 +46,28 @@ export class TabElection {
    * aborted.
    */
   async take(signal: AbortSignal): Promise<void> {
+    const replaceIf = (isSilent: boolean): void => {
+      if (isSilent && !this.#isLeader) this.takeOver();
+    };
+    this.onHeard();
+    const timer = setInterval(
+      () => replaceIf(performance.now() - this.#heardAtMs >= SILENCE_MS_MAX),
+      SILENCE_CHECK_MS,
+    );
+    // Only the visible tab learns that the device has woken up, and the leader may be another one.
+    const stopListening = onWake(() => replaceIf(heartbeatDueInMs(this.#heardAtDateMs) <= 0));
+    await this.#compete(signal);
+    clearInterval(timer);
+    stopListening();
+  }
+
+  /** Must be called for each message from the leader. */
+  onHeard(): void {
+    this.#heardAtMs = performance.now();
+    this.#heardAtDateMs = Date.now();
+  }
+
+  async #compete(signal: AbortSignal): Promise<void> {
     let isDone = false;
     while (!isDone && !signal.aborted) {
       const turn = new AbortController();
@@ -67,6 +99,7 @@ export class TabElection {
    * Makes this browser tab the leader by stealing the Web Lock. Used when the tab that holds it seems frozen.
    */
   takeOver(): void {
+    this.onHeard();
     this.#stealsNext = true;
     this.#queue.abort();
   }

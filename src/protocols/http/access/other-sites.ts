@@ -11,7 +11,7 @@ import type { RequestHead } from "../request/request-head.js";
 
 /** The `operationId`s of the routes for any site, besides the publish routes and those that require nothing. */
 const FOR_ANY_SITE: ReadonlySet<string> = new Set([
-  ...["topicStream", "stream", "postStream", "createTicket"],
+  ...["topicStream", "stream", "postStream", "sharedStreams", "createTicket"],
   ...["history", "messages", "series", "seriesList", "listTopics", "showTopic", "topicTree"],
   ...["retained", "retainedPayload", "retainedMessages", "patchRetained", "transact"],
 ]);

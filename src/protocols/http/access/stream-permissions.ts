@@ -101,19 +101,23 @@ export function reauthorizeFilters(
   return isTooLarge(readable) ? null : readable;
 }
 
+/** What a stream takes of its user's quota. Streams that share a response count as one connection together. */
+export interface StreamQuota {
+  readonly connections: number;
+  /** One for each topic filter. */
+  readonly subscriptions: number;
+}
+
 /**
  * Calls `open` once it is known how much of the user's quota is in use, which may require asking the node's
  * other processes. `open` must then call `checkStreamQuota` before it starts the SSE stream.
- *
- * A stream counts as one connection, plus one subscription per topic filter.
  */
 export function withStreamQuota<Result>(
   gate: Gate,
   identity: Identity,
-  { asked }: FilterSet,
+  wanted: StreamQuota,
   open: () => Result,
 ): Result | Promise<Result> {
-  const wanted = { connections: 1, subscriptions: asked.length };
   return gate.usage.withCapacity(identity.user, gate.permissionsOf(identity).limits, wanted, open);
 }
 
@@ -121,27 +125,27 @@ export function withStreamQuota<Result>(
  * Throws `quota_exceeded` if one more event stream would exceed the user's connection or subscription limit.
  * Otherwise returns the user's quota counters, unchanged.
  */
-export function checkStreamQuota(gate: Gate, identity: Identity, { asked }: FilterSet): UserAccount {
+export function checkStreamQuota(gate: Gate, identity: Identity, wanted: StreamQuota): UserAccount {
   const account = gate.usage.of(identity.user, gate.permissionsOf(identity).limits);
   const assertCapacity = (kind: "connections" | "subscriptions", more: number): void => {
     if (account.hasCapacity(kind, more)) return;
     const detail = `the user's limit of ${kind} on this node is ${account.limits[kind]}: close a stream, or have the limit raised`;
     throw new JangadaError("quota_exceeded", detail);
   };
-  assertCapacity("connections", 1);
-  assertCapacity("subscriptions", asked.length);
+  if (wanted.connections > 0) assertCapacity("connections", wanted.connections);
+  assertCapacity("subscriptions", wanted.subscriptions);
   return account;
 }
 
-/**
- * Adds an event stream to its user's quota usage: one connection, plus one subscription per topic filter.
- * Returns a function that releases them.
- */
-export function reserveStreamQuota(account: UserAccount, { asked: { length } }: FilterSet): () => void {
-  account.connections += 1;
-  account.subscriptions += length;
+/** Adds an event stream to its user's quota usage. Returns a function that releases it. */
+export function reserveStreamQuota(
+  account: UserAccount,
+  { connections, subscriptions }: StreamQuota,
+): () => void {
+  account.connections += connections;
+  account.subscriptions += subscriptions;
   return () => {
-    account.connections -= 1;
-    account.subscriptions -= length;
+    account.connections -= connections;
+    account.subscriptions -= subscriptions;
   };
 }

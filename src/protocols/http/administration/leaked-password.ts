@@ -59,9 +59,7 @@ async function cancelDelayedOf(context: HttpContext, user: string): Promise<stri
 
 /** Names the user's persistent sessions. They stay, because only the operator can tell which are the thief's. */
 function sessionNotes({ broker: { state } }: HttpContext, user: string): string[] {
-  const ids = state.sessions
-    .page(0, state.sessions.size)
-    .flatMap(({ identity, clientId }) => (identity.user === user ? quoteIfNeeded(clientId) : []));
+  const ids = state.sessions.ofUsers([user]).map(({ clientId }) => quoteIfNeeded(clientId));
   if (ids.length === 0) return [];
   const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : "";
   return [

@@ -66,10 +66,8 @@ export async function endSessionsOfRemoved(
   );
   if (blocked.size === 0) return;
   const clientIds = sessions
-    .page(0, sessions.size)
-    .flatMap(({ identity, clientId }) =>
-      identity.by === "password" && blocked.has(identity.user) ? clientId : [],
-    );
+    .ofUsers(blocked)
+    .flatMap(({ identity, clientId }) => (identity.by === "password" ? clientId : []));
   for (const clientId of clientIds)
     await submitted(context, { kind: "displace-session", clientId, forget: true }).catch((error: unknown) => {
       if (!(error instanceof JangadaError && error.code === "session_not_found")) throw error;

@@ -14,6 +14,7 @@ import { WARNING_HEADER } from "./warnings.js";
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
   ...[
+    "Jangada-Scope",
     "Jangada-Skipped",
     "Jangada-Topic",
     "Link",

@@ -39,10 +39,8 @@ export const permissionList = z
 
 /** Returns a user's MQTT sessions in the whole cluster, and its event streams in this process. */
 function clientsOf({ broker, streams }: RouteContext, user: string): KnownClient[] {
-  const { sessions } = broker.state;
-  const ofMqtt = sessions
-    .page(0, sessions.size)
-    .filter(({ identity }) => identity.user === user)
+  const ofMqtt = broker.state.sessions
+    .ofUsers([user])
     .map(({ clientId, identity, owner }) => ({ clientId, identity, isConnected: owner !== null }));
   const ofHttp = streams
     .clients()

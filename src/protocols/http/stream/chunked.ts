@@ -107,10 +107,15 @@ export function chunkOfWritten(writer: BatchBuffer): SharedBytes {
   return frame(writer.length, (target, at) => writer.copyTo(target, at));
 }
 
+/** Joins buffers into one HTTP/1.1 chunk. */
+export function chunkOfParts(parts: readonly Buffer[]): SharedBytes {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  return frame(length, (target, at) => parts.reduce((next, part) => next + part.copy(target, next), at));
+}
+
 /** Encodes text as one HTTP/1.1 chunk. */
 export function chunkOf(text: string): SharedBytes {
-  const bytes = Buffer.from(text, "utf8");
-  return frame(bytes.length, (target, at) => bytes.copy(target, at));
+  return chunkOfParts([Buffer.from(text, "utf8")]);
 }
 
 /** Frames text of `length` bytes as one HTTP/1.1 chunk for a single client. The text must not be empty. */

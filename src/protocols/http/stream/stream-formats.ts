@@ -110,9 +110,14 @@ export function gapEvent(after: string, resumedAt: string, movesOn: boolean, not
   return `event: gap\n${id}data: ${gapJson(after, resumedAt, nothingLeft)}\n\n`;
 }
 
+/** Returns a named SSE event that has JSON data and no id. */
+export function noticeEvent(name: string, data: object): string {
+  return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`;
+}
+
 /** Returns the SSE event which reports that the topic was deleted. It is the stream's last event. */
 export function deletedEvent(topic: string): string {
-  return `event: deleted\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
+  return noticeEvent("deleted", { topic });
 }
 
 /**
@@ -251,6 +256,8 @@ export interface StreamFormat {
    * `nothingLeft` is true, the event also says that no later messages are stored.
    */
   gap(after: string, resumedAt: string, movesOn: boolean, nothingLeft?: boolean): string;
+  /** Returns an event that is not a message. In NDJSON, it is an object whose only field is `name`. */
+  notice(name: string, data: object): string;
   deleted(topic: string): string;
   end(topic: string, id: string): string;
 }
@@ -295,6 +302,7 @@ const sseFrame: Frame = {
   opening: `${retryField(limits.sseRetryMs)}${COMMENT}`,
   place: idOnly,
   gap: gapEvent,
+  notice: noticeEvent,
   deleted: deletedEvent,
   renewal: retryField(limits.renewalRetryMs),
   end: endEvent,
@@ -317,6 +325,7 @@ const lineFrame: Frame = {
   opening: BLANK_LINE,
   place: () => "",
   gap: (after, resumedAt, _movesOn, nothingLeft) => gapLine(after, resumedAt, nothingLeft),
+  notice: (name, data) => `${JSON.stringify({ [name]: data })}\n`,
   deleted: deletedLine,
   renewal: "",
   end: endLine,

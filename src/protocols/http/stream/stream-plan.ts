@@ -9,7 +9,7 @@
  * 4. `?last=` and `?since=`.
  * 5. `?from=earliest`.
  */
-import type { IncomingMessage } from "node:http";
+import type { IncomingHttpHeaders } from "node:http";
 import type { Warn } from "../../../../common/units.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -19,7 +19,6 @@ import { type FilterSet, filterSetOf } from "../../../topics/filter-set.js";
 import { latestMsOf } from "../../latest-rules.js";
 import { presenceOf } from "../../presence-rules.js";
 import type { ReplayWindow } from "../../replay-rules.js";
-import { hiddenBeforeMsOf } from "../access/ticket-scope.js";
 import { isLost } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { preferredType } from "../request/accept.js";
@@ -51,6 +50,13 @@ export interface StreamSubject {
   readonly presence: PresenceRequest | null;
   /** Whether events default to raw payloads instead of JSON records. `?format=` overrides it. */
   readonly isBare: boolean;
+  /** The id of the state that the client of a watch already has (`?resume=`). */
+  readonly resume: string | undefined;
+}
+
+/** What a stream's plan depends on besides its URL. */
+export interface StreamRequest extends Pick<StreamPlan, "hiddenBeforeMs"> {
+  readonly headers: IncomingHttpHeaders;
 }
 
 /** The parsed and validated options of a request for an event stream (SSE or NDJSON). */
@@ -102,6 +108,11 @@ export interface StreamPlan {
    * - "none": they were not requested, or the client received them before reconnecting.
    */
   readonly retained: "none" | "older" | "all";
+  /**
+   * Set for `?watch=true`, which sends the retained messages and their changes instead of published messages. `after`
+   * is the position of the state that the client already has, or `null`.
+   */
+  readonly watch: { readonly after: number | null } | null;
 }
 
 const NO_SHARED_SUBSCRIPTIONS =
@@ -137,7 +148,7 @@ function wordOf<const Word extends string>(
   throw invalid(`?${name}= is either ${words.join(", ")} or left out`);
 }
 
-function styleOf(request: IncomingMessage, query: Query, isBare: boolean): StreamStyle {
+function styleOf(request: StreamRequest, query: Query, isBare: boolean): StreamStyle {
   const asked = wordOf(query, "format", ["json", "raw"]);
   const naming = wordOf(query, "event", ["name", "topic"]) ?? "none";
   const untilEnd = wordOf(query, "until", ["end"]) !== undefined;
@@ -166,7 +177,7 @@ function latestIn(query: Query, { untilEnd }: StreamStyle): number | undefined {
 }
 
 /** Returns the `Last-Event-ID` header. An empty value counts as absent (WHATWG HTML, 9.2.4). */
-function headerCursor(request: IncomingMessage): string | undefined {
+function headerCursor(request: StreamRequest): string | undefined {
   const header = request.headers["last-event-id"];
   const id = Array.isArray(header) ? header[0] : header;
   return id === "" ? undefined : id;
@@ -201,7 +212,8 @@ export function subjectOf(url: string, single: boolean, posted?: readonly string
   const presence = presenceIn(query);
   if (names.length === 0 && presence === null) throw invalid("?topic= is missing");
   const filters = filtersOf(names);
-  return { query, filters, presence, isBare: single && filters.exactTopic !== null };
+  const resume = query.flag("watch") ? query.one("resume") : undefined;
+  return { query, filters, presence, isBare: single && filters.exactTopic !== null, resume };
 }
 
 /**
@@ -210,15 +222,17 @@ export function subjectOf(url: string, single: boolean, posted?: readonly string
 export function streamPlanOf(
   context: Pick<HttpContext, "broker">,
   formats: StreamFormats,
-  request: IncomingMessage,
-  { query, filters, presence, isBare }: StreamSubject,
+  request: StreamRequest,
+  { query, filters, presence, isBare, resume }: StreamSubject,
   warn: Warn,
 ): StreamPlan {
+  const isWatch = query.flag("watch");
   const resumed = headerCursor(request);
-  const retained = query.flag("retained", "retain");
-  const given = resumed ?? queryCursor(query) ?? query.one("from");
+  const retained = query.flag("retained", "retain") && !isWatch;
+  // A browser sends the id of a heartbeat when it reconnects, but a watch starts again with all values.
+  const given = isWatch ? undefined : (resumed ?? queryCursor(query) ?? query.one("from"));
   const cursor = given === undefined ? undefined : readCursor(given);
-  const style = styleOf(request, query, isBare);
+  const style = styleOf(request, query, isBare && !isWatch);
   const history = parseReplayQuery(query, warn);
   const start = startOf(context, cursor?.id, resumed === undefined);
   return {
@@ -227,7 +241,7 @@ export function streamPlanOf(
     format: formats.of(style, sseClientKindOf(request.headers)),
     waitsForAccess: query.flag("waitForAccess"),
     start,
-    hiddenBeforeMs: hiddenBeforeMsOf(request),
+    hiddenBeforeMs: request.hiddenBeforeMs,
     starts: null,
     latestMs: latestIn(query, style),
     history: typeof start === "number" ? null : history,
@@ -235,7 +249,25 @@ export function streamPlanOf(
     isStartFound: false,
     lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
     retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
+    watch: isWatch ? watchOf(context, query, style, resume) : null,
   };
+}
+
+/** Throws `invalid_cursor` if `?resume=` names no state of this cluster. */
+function watchOf(
+  { broker }: Pick<HttpContext, "broker">,
+  query: Query,
+  style: StreamStyle,
+  id: string | undefined,
+): StreamPlan["watch"] {
+  const other = ["from", "last", "since", "until", "event"].find((name) => query.one(name) !== undefined);
+  if (other !== undefined || style.body === "raw")
+    throw invalid(
+      `?watch= sends the current values as JSON records, so it cannot have ?${other ?? "format"}=`,
+    );
+  if (id === undefined) return { after: null };
+  const after = broker.positionOf(id);
+  return { after: isLost(id, after) ? null : after };
 }
 
 function retainedFor(cursor: Cursor | undefined, isReconnect: boolean): StreamPlan["retained"] {

@@ -1,15 +1,10 @@
 /**
- * One open SSE or NDJSON response, which delivers a subscription's messages to an HTTP client.
- *
- * The headers go through Node's response object. Messages are written directly to the socket or HTTP/2
- * stream, so that clients with the same format can share the encoded bytes.
+ * One open SSE or NDJSON stream, which delivers the messages of a subscription or a watch to an HTTP client.
  *
  * Delivery pauses when the output buffer reaches its limit, which one batch may exceed. It continues where it
  * stopped once the buffer has drained.
  */
 
-import type { ServerResponse } from "node:http";
-import type { Writable } from "node:stream";
 import type { Scheduler } from "../../../../common/scheduler.js";
 import type { CertificateId, Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -17,18 +12,19 @@ import type { LinkProbe } from "../../../base/runtime/link-probe.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import type { ConnectionBacklog } from "../../../services/overview/statistics/lags.js";
 import type { Meter, Meters } from "../../../services/overview/statistics/meters.js";
+import type { WatchSink } from "../../../services/watches/watch.js";
+import type { WatchPage } from "../../../services/watches/watch-round.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
-import { BufferAccount, type BufferBudget } from "../../buffer-budget.js";
 import type { ClientView, ConnectedClient } from "../../protocol-server.js";
 import type { RetainedQueue } from "../../retained-queue.js";
-import { SendQueue } from "../../send-queue.js";
-import { chunkOf, framedText, type SharedBytes } from "./chunked.js";
+import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
 import type { FilterStarts } from "./filter-starts.js";
-import type { StreamOutlet } from "./outlet.js";
 import type { Removal } from "./removal.js";
 import type { StreamEnd, StreamFormat } from "./stream-formats.js";
+import type { OutputOwner, StreamHeaders, StreamOutput } from "./stream-output.js";
+import { encodedPage } from "./watch-format.js";
 
 const RETAINED_PAGE_MESSAGES = 256;
 
@@ -41,10 +37,11 @@ const RETAINED_PAGE_MESSAGES = 256;
  */
 export const HEARTBEATS_PER_PERIOD = 5;
 
+type StreamSource = Omit<Subscription, "follow">;
+
 export interface EventStreamOptions {
   readonly id: string;
-  readonly response: ServerResponse;
-  readonly outlet: StreamOutlet;
+  readonly output: StreamOutput;
   readonly format: StreamFormat;
   readonly identity: Identity;
   /** The stream's filters, restricted to the topics that the client may read. */
@@ -77,7 +74,6 @@ export interface EventStreamOptions {
   readonly connectedAtMs: number;
   readonly metrics: ProtocolMetrics;
   readonly meters: Meters;
-  readonly buffers: BufferBudget;
   readonly scheduler: Scheduler;
   readonly eventId: (position: number) => string;
   /** Called when either side has ended the stream, possibly more than once. */
@@ -87,16 +83,14 @@ export interface EventStreamOptions {
   readonly failed: (error: unknown) => void;
 }
 
-export class EventStream implements SubscriberSink, ConnectedClient {
+export class EventStream implements SubscriberSink, WatchSink, OutputOwner, ConnectedClient {
   readonly id: string;
   readonly writesLater: boolean;
   meter: Meter | null = null;
   readonly #options: EventStreamOptions;
-  readonly #wire: Writable;
-  readonly #output: SendQueue;
-  readonly #isChunked: boolean;
+  readonly #output: StreamOutput;
   #filters: FilterSet;
-  #subscription: Subscription | null = null;
+  #subscription: StreamSource | null = null;
   /** How long this stream has written nothing, in ticks of the heartbeat timer. */
   #silentFor = 0;
   #hasBegun = false;
@@ -122,40 +116,28 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.id = options.id;
     this.#options = options;
     this.#filters = options.filters;
-    this.#wire = options.outlet.wire;
-    this.#isChunked = options.outlet.isChunked;
-    this.writesLater = options.outlet.protocol === "HTTP/2";
-    const account = new BufferAccount(this);
-    account.user = options.identity.user;
-    this.#output = new SendQueue({
-      stream: this.#wire,
-      budget: options.buffers,
-      account,
-      isEncrypted: options.outlet.isEncrypted,
-      onDrain: this.#drained,
-    });
+    this.#output = options.output;
+    this.writesLater = options.output.outlet.protocol === "HTTP/2";
   }
 
   /**
    * Sends the response headers and the stream's first bytes in one write, and starts delivering the
    * subscription's messages.
    */
-  open(subscription: Subscription, headers: Readonly<Record<string, string>>): void {
-    const { format, response } = this.#options;
+  open(subscription: StreamSource, headers: StreamHeaders): void {
+    const { format, lostId, probe, retained, startId } = this.#options;
+    const { wire } = this.#output.outlet;
     this.#subscription = subscription;
-    this.#output.open();
-    response.once("close", () => this.#finish());
-    this.#wire.cork();
-    response.writeHead(200, headers);
-    response.flushHeaders();
-    const { lostId, retained, startId } = this.#options;
     this.#hasSentRetained = retained.isEmpty;
     const id = startId === null || this.#hasSentRetained ? startId : withRetainedToCome(startId);
     const gap =
       lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#hasSentRetained);
-    this.#writeOpening(format.opening + gap + (id === null ? "" : format.place(id)));
+    const opening = format.opening + gap + (id === null ? "" : format.place(id));
+    wire.cork();
+    this.#output.open(this, headers, opening);
+    probe?.wrote(Buffer.byteLength(opening));
     this.#sendRetained();
-    this.#wire.uncork();
+    wire.uncork();
   }
 
   get identity(): Identity {
@@ -185,7 +167,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /**
    * Replaces this event stream's topic filters with broader ones, after its client has been allowed to read
-   * more topics. Messages that were published to those topics earlier are not sent.
+   * more topics. Only a watch sends what was published to those topics earlier.
    */
   widen(filters: FilterSet): void {
     this.#filters = filters;
@@ -200,6 +182,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     if (encoded.messages > 0) this.#send(encoded);
     if (encoded.end !== null) this.#complete(encoded.end);
     return batch.through;
+  }
+
+  show(page: WatchPage): void {
+    this.#send(encodedPage(page, this.#options.format, this.#options.eventId));
   }
 
   /**
@@ -265,7 +251,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#over = true;
     this.#subscription?.close();
     this.#write(chunkOf(lastEvent));
-    this.#output.whenFlushed(() => this.#options.response.end());
+    this.#output.end();
   }
 
   /**
@@ -297,13 +283,13 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     if (this.#output.backlogBytes > 0) this.destroy();
     else {
       this.end();
-      this.#options.outlet.hangUp();
+      this.#output.hangUp();
     }
   }
 
   destroy(): void {
-    this.#options.outlet.abort();
-    this.#finish();
+    this.#output.abort();
+    this.finish();
   }
 
   /**
@@ -328,9 +314,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return {
       id: this.id,
       edge: this.edge,
-      protocol: this.#options.outlet.protocol,
+      protocol: this.#output.outlet.protocol,
       user: this.identity.user,
-      address: this.#options.outlet.address,
+      address: this.#output.outlet.address,
       connectedAtMs,
       subscriptions: filters.asked.map(({ filter }) => filter),
       behind: this.#subscription?.behind ?? false,
@@ -362,23 +348,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   #write(bytes: SharedBytes): void {
     if (bytes.bare.length === 0 || this.#isEvicted) return;
-    this.#output.write(this.#isChunked ? bytes.framed : bytes.bare);
+    this.#output.write(bytes);
     this.#options.probe?.wrote(bytes.bare.length);
     this.#silentFor = 0;
   }
 
-  /**
-   * Writes the few bytes with which the stream begins. They bypass the send queue, which would take the corked
-   * headers for a backlog and count the bytes as buffered.
-   */
-  #writeOpening(text: string): void {
-    const length = Buffer.byteLength(text);
-    if (length === 0) return;
-    this.#wire.write(this.#isChunked ? framedText(text, length) : text);
-    this.#options.probe?.wrote(length);
-  }
-
-  readonly #drained = (): void => {
+  readonly drained = (): void => {
     this.#sendRetained();
     if (!this.#over && this.#options.retained.isEmpty) this.#subscription?.resume();
   };
@@ -395,7 +370,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const { filters, format, retained, scheduler, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasCapacity(); page += 1) {
       if (page > 0 && scheduler.isDue()) {
-        scheduler.later(this.#drained, "retained messages");
+        scheduler.later(this.drained, "retained messages");
         return;
       }
       const encoded = format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters));
@@ -412,7 +387,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }
 
-  #finish(): void {
+  finish(): void {
     this.#over = true;
     this.#output.close();
     this.#options.retained.clear();

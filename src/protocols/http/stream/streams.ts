@@ -2,13 +2,18 @@
  * Manages an HTTP server's event streams: opens, lists and closes them, and sends their heartbeats from one
  * shared timer.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { createHash } from "node:crypto";
+import type { ServerResponse } from "node:http";
 import { EMPTY } from "../../../../common/lists.js";
 import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
+import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { streamPrefixOf } from "../../../services/overview/clients/node-clients.js";
+import { Watches } from "../../../services/watches/watches.js";
+import { fanoutShares } from "../../../topics/fanout-memory.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
+import type { Subscription } from "../../../topics/subscriber.js";
 import { BUFFERS_FULL, type BufferBudget } from "../../buffer-budget.js";
 import {
   ConnectionLog,
@@ -32,6 +37,7 @@ import { PresenceWatch, type WatchedStream } from "./presence-watch.js";
 import { removalOf } from "./removal.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
+import { ResponseOutput, type StreamHeaders, type StreamOutput } from "./stream-output.js";
 import type { StreamPlan } from "./stream-plan.js";
 import type { StreamPresence } from "./stream-presence.js";
 
@@ -53,13 +59,23 @@ const TOPIC_DELETED: DisconnectReason = { code: "topic_not_found", detail: "the 
  * Returns the response headers for an event stream, as a new object. They stop proxies and caches from
  * buffering the stream.
  */
-export function streamHeaders(format: StreamFormat, { by }: Identity): Record<string, string> {
+export function streamHeaders(
+  format: Pick<StreamFormat, "mediaType">,
+  { by }: Identity,
+): Record<string, string> {
   return {
     "Content-Type": format.mediaType,
     "Cache-Control": by === "open" ? "no-cache, no-transform" : "no-store, no-cache, no-transform",
     "X-Accel-Buffering": "no",
     "X-Content-Type-Options": "nosniff",
   };
+}
+
+/** The response header that changes when a stream may read other topics than before, as after a new token. */
+export const SCOPE_HEADER = "Jangada-Scope";
+
+function scopeOf({ key }: FilterSet, { hiddenBeforeMs }: StreamPlan): string {
+  return createHash("sha256").update(`${hiddenBeforeMs} ${key}`).digest("base64url").slice(0, 11);
 }
 
 export class EventStreams {
@@ -75,6 +91,7 @@ export class EventStreams {
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
   readonly #presenceWatch: PresenceWatch;
+  readonly #watches: Watches;
   readonly #idPrefix: string;
   #nextId = 1;
 
@@ -82,6 +99,8 @@ export class EventStreams {
     this.#buffers = buffers;
     this.#context = context;
     this.#presenceWatch = new PresenceWatch(context.clock);
+    const { listBytes } = fanoutShares(givenBounds().fanoutBytes);
+    this.#watches = new Watches(context.broker, context.clock, listBytes);
     this.#idPrefix = streamPrefixOf(context.broker.status().nodeId);
     this.#log = new ConnectionLog(context.logger, context.clock, "sse", context.clientEvents);
     this.#cancelHeartbeat = context.clock.every(limits.sseCommentPeriodMs / HEARTBEATS_PER_PERIOD, () => {
@@ -90,43 +109,47 @@ export class EventStreams {
     context.gate.onChange((isTouched) => this.#review(isTouched));
   }
 
+  /** Returns the output for a response whose headers have not been sent, or `null` if the client has disconnected. */
+  outputOf(response: ServerResponse): ResponseOutput | null {
+    const outlet = outletOf(response.req, response);
+    return outlet && new ResponseOutput(response, outlet, this.#buffers);
+  }
+
   /**
-   * Opens an event stream on a response whose headers have not been sent. `presence`, if given, shows the
-   * client as online until the stream closes. Returns false if the client has disconnected. Throws a
+   * Opens an event stream. `presence`, if given, shows the client as online until the stream closes. Throws a
    * permission or quota error, or an error from `Broker.subscribe`.
    */
   open(
-    request: IncomingMessage,
     response: ServerResponse,
+    output: StreamOutput,
     plan: StreamPlan,
     identity: Identity,
-    headers: Readonly<Record<string, string>>,
+    headers: StreamHeaders,
     presence: StreamPresence | null,
-  ): boolean {
+  ): void {
     const { broker, clock, gate, logger, meters, metrics } = this.#context;
-    const outlet = outletOf(request, response);
-    if (outlet === null) return false;
-    const { format, latestMs, start, starts, waitsForAccess } = plan;
+    const { outlet } = output;
+    const { format, latestMs, start, starts, waitsForAccess, watch } = plan;
     const filters = readableFilters(gate, identity, plan.filters, {
       withPublisher: format.withPublisher,
       waitsForAccess,
     });
-    const account = checkStreamQuota(gate, identity, filters);
+    const quota = { connections: output.connections, subscriptions: filters.size };
+    const account = checkStreamQuota(gate, identity, quota);
     const id = `${this.#idPrefix}${this.#nextId}`;
     this.#nextId += 1;
     const retained = this.#retainedOf(plan, filters);
     const after = this.#cursorOf(plan, filters, retained);
     const stream: EventStream = new EventStream({
       id,
-      response,
-      outlet,
+      output,
       format,
       identity,
       filters,
       starts,
-      probe: latestMs === undefined ? undefined : outlet.createProbe(),
+      probe: latestMs === undefined || watch !== null ? undefined : outlet.createProbe(),
       retained,
-      startId: start === "earliest" ? null : broker.eventId(after ?? broker.head),
+      startId: start === "earliest" || watch !== null ? null : broker.eventId(after ?? broker.head),
       removal: plan.end === null ? null : (position) => removalOf(broker, filters, position),
       lostId: plan.lostId,
       connectedAtMs: clock.nowMs(),
@@ -145,10 +168,9 @@ export class EventStreams {
         // server ended the response because the topic was deleted, or the connection was lost.
         this.#ending(
           stream,
-          response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
+          output.isEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
         );
       },
-      buffers: this.#buffers,
       evicted: () => {
         metrics.refused(BUFFERS_FULL.code);
         this.#ending(stream, BUFFERS_FULL);
@@ -158,34 +180,45 @@ export class EventStreams {
         this.#ending(stream, FAILED);
       },
     });
-    // Latest-value delivery does not scan the history, so a timeline would save it nothing.
-    const timeline = latestMs === undefined ? starts?.timeline(filters) : undefined;
-    const subscription = broker.subscribe({
-      filters: timeline?.filters ?? filters,
-      changes: timeline?.changes ?? EMPTY,
-      latestMs,
-      sink: stream,
-      after,
-    });
-    const releaseQuota = reserveStreamQuota(account, filters);
+    const subscription = this.#subscribe(stream, plan, after);
+    const releaseQuota = reserveStreamQuota(account, quota);
     const cancelExpiry = gate.atExpiry(identity, () => this.#ending(stream, EXPIRED).revoke());
     if (presence !== null) presence.onRevoked = () => this.#ending(stream, REVOKED).revoke();
     const cancelWatch =
-      presence && this.#presenceWatch.add(request, response, this.#watched(stream, presence));
+      presence && this.#presenceWatch.add(response.req, response, this.#watched(stream, presence));
     this.#open.set(id, stream);
     this.#log.arrived({ id, user: identity.user, address: outlet.address }, {});
-    stream.open(subscription, headers);
-    return true;
+    stream.open(subscription, { ...headers, [SCOPE_HEADER]: scopeOf(filters, plan) });
+    if (watch !== null) subscription.resume();
+  }
+
+  #subscribe(sink: EventStream, plan: StreamPlan, after: number | null): Omit<Subscription, "follow"> {
+    const { filters } = sink;
+    const { latestMs, starts, watch } = plan;
+    if (watch !== null) {
+      const scope = { filters, sinceMs: this.#sinceMsOf(plan), intervalMs: latestMs ?? 0 };
+      return this.#watches.open(sink, scope, watch.after);
+    }
+    // Latest-value delivery does not scan the history, so a timeline would save it nothing.
+    const timeline = latestMs === undefined ? starts?.timeline(filters) : undefined;
+    return this.#context.broker.subscribe({
+      filters: timeline?.filters ?? filters,
+      changes: timeline?.changes ?? EMPTY,
+      latestMs,
+      sink,
+      after,
+    });
+  }
+
+  #sinceMsOf({ hiddenBeforeMs }: StreamPlan): number {
+    return hiddenBeforeMs && this.#context.broker.state.calendar.logTimeOf(hiddenBeforeMs);
   }
 
   /** Returns the queue of the retained messages with which a stream begins. */
   #retainedOf(plan: StreamPlan, filters: FilterSet): RetainedQueue {
     const { broker } = this.#context;
-    const { retained, start, starts, hiddenBeforeMs } = plan;
-    const queue = new RetainedQueue(
-      broker,
-      hiddenBeforeMs && broker.state.calendar.logTimeOf(hiddenBeforeMs),
-    );
+    const { retained, start, starts } = plan;
+    const queue = new RetainedQueue(broker, this.#sinceMsOf(plan));
     if (retained === "none") return queue;
     const asOf = retained === "older" && typeof start === "number" ? start : broker.head;
     if (starts === null) queue.add(filters.filters, () => asOf);

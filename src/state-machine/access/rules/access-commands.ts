@@ -39,14 +39,12 @@ export function applyChangeAccess(
 ): CommandResult {
   const refusal = validateAccessChanges(state, changes);
   if (refusal !== null || changes.length === 0) return refusal ?? DONE;
-  state.access.advance(changes);
+  const users = state.access.advance(changes);
   for (const change of changes) state.accessRecords.touch(change);
   const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
   dropDelaysOf(state, removed);
   for (const accessChanged of state.hooks.accessChanged) accessChanged(state, removed, effects);
-  const sessions = [...state.sessions.all()].filter(({ identity }) =>
-    state.access.touchedSince(state.access.revision - 1, identity),
-  );
+  const sessions = users === null ? [...state.sessions.all()] : state.sessions.ofUsers(users);
   // Apply the new permissions to all sessions before disconnecting any client. A disconnect may publish a
   // will message, which must not reach a session that has just lost permission to read it.
   const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);

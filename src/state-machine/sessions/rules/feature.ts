@@ -64,6 +64,8 @@ interface SessionQueries {
   > & {
     byNumber(number: number): Session | undefined;
     byClientId(clientId: string): Session | undefined;
+    /** Returns the sessions of distinct users, in order of session number. */
+    ofUsers(users: Iterable<string>): readonly Session[];
     /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
     page(after: number, limit: number): readonly Session[];
   };

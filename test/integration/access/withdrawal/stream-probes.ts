@@ -54,6 +54,9 @@ const byRow: Opener = (visit) => visit.send(requestOf(visit));
 
 export const byBody: Opener = (visit) => visit.send(requestOf(visit), { topics: [{ topic: visit.filter }] });
 
+export const byPart: Opener = (visit) =>
+  visit.send(requestOf(visit), { streams: [{ topics: [visit.filter] }] });
+
 export const byBodyWithStart: Opener = (visit) =>
   visit.send(requestOf(visit), { topics: [{ topic: visit.filter, since: "1h" }, { topic: visit.fresh }] });
 
@@ -75,11 +78,11 @@ export const byOldTicket: Opener = async (visit) =>
 
 /** Opens a stream, and then has both topics published. */
 export const followsLive =
-  (open: Opener = byRow): Probe =>
+  (open: Opener = byRow, query = ""): Probe =>
   async (visit) => {
     const reader = await readerOf(visit, open(visit));
     await visit.meanwhile();
-    await visit.publish();
+    await visit.publish(query);
     return visit.received(reader);
   };
 

@@ -118,7 +118,7 @@ describe.each(["a member", "an edge"])("at %s", (where) => {
       .replace("{id}", "9")
       .replace("{name}", "spare");
     const answer = await ask(placeOf().node, token, request, body);
-    if (!route.endsWith("/stream")) return { status: answer.status, text: await answer.text() };
+    if (!/\/streams?$/.test(route)) return { status: answer.status, text: await answer.text() };
     await answer.body?.cancel();
     return { status: answer.status, text: "" };
   }

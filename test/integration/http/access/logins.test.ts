@@ -50,6 +50,7 @@ it("every non-public route rejects a client without credentials or permission, a
     "POST /login",
     "POST /tickets",
     "POST /stream-key",
+    "POST /streams",
     "POST /transactions",
     "DELETE /delayed",
     "DELETE /delayed/all",

@@ -1,0 +1,223 @@
+"use client";
+/**
+ * The entry point of `jangada/react`. The hooks connect in effects, so they render as "loading" on a server, and they
+ * disconnect when their component unmounts.
+ */
+import { createContext, createElement, type ReactNode, useContext, useEffect, useRef, useState } from "react";
+import type { TicketSource } from "./authentication/tickets.js";
+import type { JangadaError } from "./base/errors.js";
+import { Jangada } from "./client.js";
+import type { TopicMessage } from "./messages/message.js";
+import type { InvalidOptions, OutputOf, Read, Schema } from "./messages/schema.js";
+import type { Presence } from "./subscribing/presences.js";
+import type { Subscribed } from "./subscribing/stream-target.js";
+import type { SubscribeOptions } from "./subscribing/subscribing.js";
+import type { LoopOptions } from "./subscribing/subscription.js";
+import type { PresencesOptions } from "./subscribing/subscriptions.js";
+import { Watcher } from "./watcher.js";
+import type { WatchOptions } from "./watching/watch.js";
+import { WatchedValues } from "./watching/watched-values.js";
+
+/**
+ * - `idle`: the filters are `null`.
+ * - `loading`: nothing has arrived yet.
+ * - `live`: the data is current.
+ * - `reconnecting`: the data is from before the connection was lost.
+ * - `ended`: the subscription has reached its final message, its topic was deleted, or its client was closed.
+ * - `error`: it has stopped because of `error`.
+ */
+export type LiveStatus = "idle" | "loading" | "live" | "reconnecting" | "ended" | "error";
+
+export interface Live {
+  readonly status: LiveStatus;
+  readonly error: JangadaError | undefined;
+}
+
+export interface HookOptions<Client = Jangada> {
+  /** The client to use. Defaults to that of the nearest `JangadaProvider`, or else to one for the page's origin. */
+  readonly client?: Client | undefined;
+  /**
+   * The hook starts again when this changes, as it does for its filters and for options that are data. A new function
+   * or schema does not restart it, but is used from then on.
+   */
+  readonly key?: string | number | undefined;
+}
+
+type Own<Options> = Omit<Options, "signal" | "timeoutMs" | "token">;
+type SchemaOptions<Of> = InvalidOptions & { readonly schema?: Of };
+type ValueOf<Of> = [Of] extends [Schema] ? OutputOf<Of> : unknown;
+
+const MESSAGES_KEPT = 100;
+const NONE: readonly never[] = [];
+const NO_VALUES = WatchedValues.after<never>(undefined, new Map());
+const Context = createContext<Jangada | undefined>(undefined);
+/** The default clients. They are separate, so that a page with only `useRetained` loads only the smaller one. */
+let pageWatcher: Watcher | undefined;
+let pageClient: Jangada | undefined;
+
+/** Gives its client to the hooks of all components inside it. */
+export function JangadaProvider(props: {
+  readonly client: Jangada;
+  readonly children?: ReactNode;
+}): ReactNode {
+  return createElement(Context.Provider, { value: props.client }, props.children);
+}
+
+/** Returns the client that the hooks use, for example to publish. */
+export function useJangada(): Jangada {
+  const provided = useContext(Context);
+  if (provided !== undefined) return provided;
+  pageClient ??= new Jangada();
+  return pageClient;
+}
+
+/** Returns the current retained values of the matching topics, as `Jangada.watch` yields them. */
+export function useRetained<Of extends Schema | undefined = undefined>(
+  filters: Subscribed | null,
+  options: Own<WatchOptions> & SchemaOptions<Of> & HookOptions<Jangada | Watcher> = {},
+): Live & { readonly values: WatchedValues<ValueOf<Of>> } {
+  const provided = useContext(Context);
+  pageWatcher ??= new Watcher();
+  const client = options.client ?? provided ?? pageWatcher;
+  const { data, ...live } = useLoop<WatchedValues, WatchedValues>(client, filters, options, {
+    open: (subscribed, own) => client.watch(subscribed, own),
+    initial: NO_VALUES,
+    add: (_, values) => values,
+  });
+  return { ...live, values: data as WatchedValues<ValueOf<Of>> };
+}
+
+export interface MessagesOptions<Message> extends Own<SubscribeOptions>, HookOptions {
+  /** The number of newest messages to keep. Defaults to 100, or to `last` if that is larger. */
+  readonly keep?: number | undefined;
+  /** Called once for each message. */
+  readonly onMessage?: ((message: Message) => void) | undefined;
+}
+
+/** Subscribes, and returns the newest messages, oldest first. */
+export function useMessages<Of extends Schema | undefined = undefined>(
+  filters: Subscribed | null,
+  options: MessagesOptions<Read<TopicMessage, Of>> & SchemaOptions<Of> = {},
+): Live & { readonly messages: readonly Read<TopicMessage, Of>[] } {
+  type Message = Read<TopicMessage, Of>;
+  const provided = useJangada();
+  const { client = provided, keep = Math.max(MESSAGES_KEPT, options.last ?? 0) } = options;
+  const { data, ...live } = useLoop<Message, readonly Message[]>(client, filters, options, {
+    open: (subscribed, own) => client.subscribe(subscribed, own) as AsyncIterable<Message>,
+    initial: NONE,
+    isLiveWhenOpen: true,
+    add(messages, message, { onMessage }: MessagesOptions<Message>) {
+      onMessage?.(message);
+      return [...messages, message].slice(Math.max(0, messages.length + 1 - keep));
+    },
+  });
+  return { ...live, messages: data };
+}
+
+/** Returns who is online on the matching presence topics. With `presence`, the page itself is shown there too. */
+export function usePresence(
+  filters: Subscribed | null,
+  options: Own<PresencesOptions> & HookOptions = {},
+): Live & { readonly presences: readonly Presence[] } {
+  const provided = useJangada();
+  const { client = provided } = options;
+  const { data, ...live } = useLoop<readonly Presence[], readonly Presence[]>(client, filters, options, {
+    open: (subscribed, own) => client.presences(subscribed, own),
+    initial: NONE,
+    add: (_, presences) => presences,
+  });
+  return { ...live, presences: data };
+}
+
+interface Loop<Item, Data> {
+  open(filters: Subscribed, options: LoopOptions): AsyncIterable<Item>;
+  readonly initial: Data;
+  /** Whether an open connection is enough to be live. Otherwise the first item is needed too. */
+  readonly isLiveWhenOpen?: true;
+  add(data: Data, item: Item, options: object): Data;
+}
+
+interface Arguments {
+  readonly filters: Subscribed | null;
+  readonly options: object;
+}
+
+function useLoop<Item, Data>(
+  client: object,
+  filters: Subscribed | null,
+  options: object,
+  loop: Loop<Item, Data>,
+): Live & { readonly data: Data } {
+  const key = JSON.stringify([filters, { ...options, client: undefined, schema: undefined }]);
+  const newest = useRef<Arguments>({ filters, options });
+  const [shown, show] = useState<{ client: object; key: string; state: Live & { readonly data: Data } }>();
+  useEffect(() => {
+    newest.current = { filters, options };
+  });
+  // `key` stands for the filters and options, which are new objects at each render.
+  useEffect(() => {
+    if (filters === null) return;
+    const over = new AbortController();
+    const onState = (state: Live & { readonly data: Data }): void => {
+      if (!over.signal.aborted) show({ client, key, state });
+    };
+    void run(loop, filters, newest, over.signal, onState);
+    return () => {
+      over.abort();
+      show(undefined);
+    };
+  }, [client, key]);
+  // The data of earlier filters must not be shown, not even for the render before the effect.
+  if (shown?.client === client && shown.key === key) return shown.state;
+  return { data: loop.initial, status: filters === null ? "idle" : "loading", error: undefined };
+}
+
+async function run<Item, Data>(
+  loop: Loop<Item, Data>,
+  filters: Subscribed,
+  newest: { readonly current: Arguments },
+  signal: AbortSignal,
+  onState: (state: Live & { readonly data: Data }) => void,
+): Promise<void> {
+  let data = loop.initial;
+  let isLoaded = false;
+  let isLost = false;
+  const report = (): void =>
+    onState({ data, status: isLoaded ? (isLost ? "reconnecting" : "live") : "loading", error: undefined });
+  const options = withNewestFunctions(() => newest.current.options) as LoopOptions;
+  const onConnection: LoopOptions["onConnection"] = (connection) => {
+    isLost = connection.state === "lost";
+    isLoaded ||= !isLost && loop.isLiveWhenOpen === true;
+    report();
+    (newest.current.options as LoopOptions).onConnection?.(connection);
+  };
+  const hasTicket = typeof filters === "object" && "ticket" in filters;
+  const subscribed = hasTicket
+    ? withNewestFunctions(() => newest.current.filters as { ticket: TicketSource })
+    : filters;
+  try {
+    for await (const item of loop.open(subscribed, { ...options, onConnection, signal })) {
+      data = loop.add(data, item, newest.current.options);
+      isLoaded = true;
+      report();
+    }
+    onState({ data, status: "ended", error: undefined });
+  } catch (error) {
+    onState({ data, status: "error", error: error as JangadaError });
+  }
+}
+
+/** Copies options, so that their functions and their schema call those of the latest render. */
+function withNewestFunctions<Options extends object>(newest: () => Options): Options {
+  const current = (name: string): unknown => Reflect.get(newest(), name);
+  const entries = Object.entries(newest()).map(([name, first]) => {
+    if (name === "schema" && first?.["~standard"]) {
+      const validate = (value: unknown): unknown =>
+        ((current(name) ?? first) as Schema)["~standard"].validate(value);
+      return [name, { "~standard": { ...first["~standard"], validate } }];
+    }
+    if (typeof first !== "function") return [name, first];
+    return [name, (...given: unknown[]): unknown => ((current(name) ?? first) as typeof first)(...given)];
+  });
+  return Object.fromEntries(entries);
+}

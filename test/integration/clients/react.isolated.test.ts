@@ -1,0 +1,120 @@
+/** Tests the React hooks in StrictMode and on a server, and the size of a page that only watches. */
+import { gzipSync } from "node:zlib";
+import { build } from "esbuild";
+import { Window } from "happy-dom";
+import { createElement, type ReactNode, StrictMode } from "react";
+import { renderToString } from "react-dom/server";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import * as z from "zod";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { JangadaProvider, useMessages, usePresence, useRetained } from "../../../clients/js/src/react.js";
+import { builtFile } from "../../../load/lib/paths.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+
+let node: TestNode;
+let window: Window;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  client = new Jangada(node.url);
+  window = new Window({ url: node.url });
+  // Stub only the globals that React and the client use. `fetch` and streams remain Node's.
+  const globals = { window, document: window.document, location: { origin: node.url } };
+  for (const [name, value] of Object.entries(globals)) vi.stubGlobal(name, value);
+});
+afterAll(async () => {
+  vi.unstubAllGlobals();
+  await window.happyDOM.close();
+  await node.close();
+});
+
+/** Renders a component on a "server", and hydrates it in StrictMode. `seen` has the text of each render. */
+async function mount<Props extends object>(text: (props: Props) => string, props: Props, provided?: Jangada) {
+  const { hydrateRoot } = await import("react-dom/client");
+  const seen: string[] = [];
+  const Component = (own: Props): string => seen[seen.push(text(own)) - 1]!;
+  const tree = (own: Props): ReactNode => {
+    const strict = createElement(StrictMode, null, createElement(Component, own));
+    return provided ? createElement(JangadaProvider, { client: provided }, strict) : strict;
+  };
+  const place = window.document.createElement("div");
+  place.innerHTML = renderToString(tree(props));
+  const root = hydrateRoot(place as never, tree(props), { onRecoverableError: expect.unreachable });
+  onTestFinished(async () => {
+    root.unmount();
+    await expect.poll(async () => (await fetch(`${node.url}/clients`)).json()).toMatchObject({ clients: [] });
+  });
+  return { seen, text: () => place.textContent, render: (own: Props) => root.render(tree(own)) };
+}
+
+it("useRetained tells loading from empty, and never shows the values of an earlier filter", async () => {
+  const page = await mount(
+    ({ city }: { city: string | null }) => {
+      const { values, status } = useRetained(city && `late/${city}/+`, {
+        schema: z.object({ minutes: z.number() }),
+      });
+      return `${city} ${status} ${[...values.values()].map(({ minutes }) => minutes)}`;
+    },
+    { city: "lisbon" },
+  );
+  await expect.poll(page.text).toBe("lisbon live ");
+  await client.publish("late/lisbon/1", { minutes: 5 }, { retain: true });
+  await expect.poll(page.text).toBe("lisbon live 5");
+  page.render({ city: "porto" });
+  await expect.poll(page.text).toBe("porto live ");
+  page.render({ city: null });
+  await expect.poll(page.text).toBe("null idle ");
+  page.render({ city: "#" });
+  await expect.poll(page.text).toBe("# error ");
+  expect([...new Set(page.seen)]).toEqual([
+    ...["lisbon loading ", "lisbon live ", "lisbon live 5", "porto loading ", "porto live "],
+    ...["null idle ", "# loading ", "# error "],
+  ]);
+});
+
+it("useMessages keeps the newest messages, and calls the latest onMessage once for each", async () => {
+  await client.publish("room", "a");
+  const calls: string[] = [];
+  const page = await mount(
+    ({ name }: { name: string }) => {
+      const onMessage = (message: { text(): string }) => calls.push(`${name} ${message.text()}`);
+      const { messages, status } = useMessages("room", { last: 10, keep: 2, onMessage });
+      return `${name} ${status} ${messages.map((message) => message.text())}`;
+    },
+    { name: "first" },
+  );
+  await expect.poll(page.text).toBe("first live a");
+  page.render({ name: "second" });
+  await expect.poll(page.text).toBe("second live a");
+  await client.publishBatch("room", ["b", "c"]);
+  await expect.poll(page.text).toBe("second live b,c");
+  await client.topics.delete("room");
+  await expect.poll(page.text).toBe("second ended b,c");
+  expect(calls).toEqual(["first a", "second b", "second c"]);
+});
+
+it("usePresence lists who is online, with the provider's client", async () => {
+  const send = vi.fn(fetch);
+  const text = (): string => {
+    const { presences, status } = usePresence("here/+", {
+      presence: "here/ana",
+      info: { name: "Ana" },
+      grace: 0,
+    });
+    return `${status} ${presences.map(({ info }) => info)}`;
+  };
+  const page = await mount(text, {}, new Jangada(node.url, { fetch: send as never }));
+  await expect.poll(page.text).toBe('live {"name":"Ana"}');
+  expect(send).toHaveBeenCalled();
+});
+
+it.each([
+  ["Watcher", "index.js"],
+  ["useRetained", "react.js"],
+])("a page that imports only %s loads less than 18 KB", async (name, file) => {
+  const { outputFiles } = await build({
+    stdin: { contents: `export { ${name} } from "./${file}";`, resolveDir: builtFile("client") },
+    ...{ bundle: true, minify: true, format: "esm", external: ["react"], write: false, logLevel: "error" },
+  });
+  expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThan(18_000);
+});

@@ -1,0 +1,70 @@
+/** Builds the client and the node for the model, unchanged or with a planted bug that the model must find. */
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { build, type Plugin } from "esbuild";
+import { repositoryRoot } from "../../load/lib/paths.js";
+import { type ClientFactory, loadClient } from "../client-model/load-client.js";
+import type { ModelNode } from "./node.js";
+
+type Edit = readonly [file: string, right: string, wrong: string];
+
+/** One bug for each event through which a watch must stay right. */
+export const PLANTED = {
+  gap: [
+    "src/services/watches/watch.ts",
+    "({ timestampMs }) => timestampMs >= sinceMs",
+    "({ position }) => after === null || position <= after || position > broker.messages.trimmedThrough(filters, 0)",
+  ],
+  expiry: ["src/services/watches/watch-group.ts", "this.#note(due.name, due.name, 0);", ""],
+  deletion: [
+    "src/state-machine/topics/retained.ts",
+    "this.#noteChange(present.topic, present, undefined);",
+    "",
+  ],
+  permissions: ["src/services/watches/watch.ts", "{ ...this.#scope, filters };", "this.#scope;"],
+  restore: ["src/protocols/http/stream/opening.ts", 'error.code === "invalid_cursor"', "false"],
+  failover: ["clients/js/src/watching/retained-copy.ts", "checksum !== undefined &&", "false &&"],
+  snapshot: ["src/replica/reading/message-reader.ts", "observer.replaced();", ""],
+  transaction: [
+    "src/protocols/http/stream/watch-format.ts",
+    'end === null ? "" :',
+    'end === null ? format.notice("ready", { id: eventId(0) }) :',
+  ],
+  "slow client": ["src/services/watches/watch.ts", "if (missed.size > 0) this.#missed = missed;", ""],
+  tabs: ["clients/js/src/watching/shared-watch.ts", "const round = isInStep ?", "const round = false ?"],
+} as const satisfies Record<string, Edit>;
+
+export interface Builds {
+  readonly client: ClientFactory;
+  readonly Node: typeof ModelNode;
+}
+
+export async function loadBuilds(bug?: keyof typeof PLANTED): Promise<Builds> {
+  const root = repositoryRoot();
+  const plugins = bug === undefined ? [] : [planting(root, PLANTED[bug])];
+  const { outputFiles } = await build({
+    entryPoints: [join(root, "test/watch-model/node.ts")],
+    bundle: true,
+    platform: "node",
+    packages: "external",
+    write: false,
+    logLevel: "error",
+    plugins,
+  });
+  const module = { exports: {} as { ModelNode: typeof ModelNode } };
+  new Function("require", "module", outputFiles[0]!.text)(createRequire(join(root, "package.json")), module);
+  return { client: await loadClient(root, plugins), Node: module.exports.ModelNode };
+}
+
+function planting(root: string, [file, right, wrong]: Edit): Plugin {
+  const source = readFileSync(join(root, file), "utf8");
+  if (!source.includes(right)) throw new Error(`${file} no longer has the code for a planted bug: ${right}`);
+  return {
+    name: "planted bug",
+    setup: ({ onLoad }) =>
+      onLoad({ filter: /\.ts$/ }, ({ path }) =>
+        path === join(root, file) ? { contents: source.replace(right, wrong), loader: "ts" } : undefined,
+      ),
+  };
+}
