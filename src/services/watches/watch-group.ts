@@ -4,8 +4,8 @@ import { DueTimes } from "../../state-machine/due-times.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { RetainedChange } from "../../state-machine/topics/retained.js";
 import type { FilterSet } from "../../topics/filter-set.js";
+import type { Task, WatchHost } from "./watch-host.js";
 import { type Change, WatchRound } from "./watch-round.js";
-import type { Task, WatchHost } from "./watches.js";
 
 /** The longest sleep before an expiry, because the replicated clock can jump ahead of this process's timers. */
 const EXPIRY_CHECK_MS_MAX = 1_000;

@@ -3,11 +3,12 @@
  * history, so retention cannot make it miss a change. A slow client gets fewer, larger rounds.
  */
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 import type { Subscription } from "../../topics/subscriber.js";
 import type { GroupMember, Pending, WatchGroup, WatchScope } from "./watch-group.js";
+import type { Task, WatchHost } from "./watch-host.js";
 import { type Change, checksumOf, type WatchPage, WatchRound } from "./watch-round.js";
-import type { Task, WatchHost } from "./watches.js";
 
 /** The memory of a map entry, beyond the characters of its topic. */
 const MISSED_BYTES = 64;
@@ -20,8 +21,17 @@ export interface WatchSink {
   failed(error: unknown): void;
 }
 
+export interface Groups extends WatchHost {
+  /** Adds a watch to the group for its scope, in which `values` are the current retained messages. */
+  join(watch: Watch, scope: WatchScope, values: readonly StoredMessage[]): WatchGroup;
+  leave(watch: Watch, group: WatchGroup): void;
+  /** Counts memory that a slow watch needs. Above the limit, the slowest watches start again, which loses nothing. */
+  hold(watch: Watch, bytes: number): void;
+  release(watch: Watch): void;
+}
+
 export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
-  readonly #host: WatchHost;
+  readonly #host: Groups;
   readonly #sink: WatchSink;
   #scope: WatchScope;
   /** It is `null` while the watch has to start again with all values, and after `close`. */
@@ -37,7 +47,7 @@ export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
    * `after` is the position of the last round that the client has, or `null`. Nothing is sent before the first call
    * of `resume`. Throws `memory_full`.
    */
-  constructor(host: WatchHost, sink: WatchSink, scope: WatchScope, after: number | null) {
+  constructor(host: Groups, sink: WatchSink, scope: WatchScope, after: number | null) {
     this.#host = host;
     this.#sink = sink;
     this.#scope = scope;

@@ -3,21 +3,14 @@
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { FlushTimer } from "../../topics/flush-timer.js";
-import { Watch, type WatchSink } from "./watch.js";
+import { type Groups, Watch, type WatchSink } from "./watch.js";
 import { WatchGroup, type WatchScope } from "./watch-group.js";
+import type { Task } from "./watch-host.js";
 
-export interface Task {
-  run(): void;
-}
-
-/** What watches and their groups need from `Watches`. */
-export type WatchHost = Pick<Watches, "broker" | "clock" | "wake" | "join" | "leave" | "hold" | "release">;
-
-export class Watches {
-  readonly broker: Pick<NodeBroker, "head" | "memory" | "messages" | "nowMs">;
+export class Watches implements Groups {
+  readonly broker: Groups["broker"];
   readonly clock: Clock;
   readonly #heldBytesMax: number;
   readonly #groups = new Map<string, WatchGroup>();
@@ -31,7 +24,7 @@ export class Watches {
   #heldBytes = 0;
   #stopObserving: Cancel | null = null;
 
-  constructor(broker: Watches["broker"], clock: Clock, heldBytesMax: number) {
+  constructor(broker: Groups["broker"], clock: Clock, heldBytesMax: number) {
     this.broker = broker;
     this.clock = clock;
     this.#heldBytesMax = heldBytesMax;
@@ -49,7 +42,6 @@ export class Watches {
     this.#timer.request();
   }
 
-  /** Adds a watch to the group for its scope, in which `values` are the current retained messages. */
   join(watch: Watch, scope: WatchScope, values: readonly StoredMessage[]): WatchGroup {
     const group = this.#groups.get(keyOf(scope)) ?? this.#addGroup(new WatchGroup(this, scope, values));
     group.members.add(watch);
@@ -70,7 +62,6 @@ export class Watches {
     this.#stopObserving = null;
   }
 
-  /** Counts memory that a slow watch needs. Above the limit, the slowest watches start again, which loses nothing. */
   hold(watch: Watch, bytes: number): void {
     if (bytes === 0) return;
     this.#held.set(watch, (this.#held.get(watch) ?? 0) + bytes);

@@ -39,7 +39,9 @@ async function mount<Props extends object>(text: (props: Props) => string, props
   };
   const place = window.document.createElement("div");
   place.innerHTML = renderToString(tree(props));
-  const root = hydrateRoot(place as never, tree(props), { onRecoverableError: expect.unreachable });
+  const root = hydrateRoot(place as never, tree(props), {
+    onRecoverableError: (error) => expect.unreachable(String(error)),
+  });
   onTestFinished(async () => {
     root.unmount();
     await expect.poll(async () => (await fetch(`${node.url}/clients`)).json()).toMatchObject({ clients: [] });
@@ -55,7 +57,7 @@ it("useRetained tells loading from empty, and never shows the values of an earli
       });
       return `${city} ${status} ${[...values.values()].map(({ minutes }) => minutes)}`;
     },
-    { city: "lisbon" },
+    { city: "lisbon" as string | null },
   );
   await expect.poll(page.text).toBe("lisbon live ");
   await client.publish("late/lisbon/1", { minutes: 5 }, { retain: true });

@@ -11,7 +11,7 @@ import { FIRST_WAIT_MS_MAX, namedDelayMs } from "../requests/ask.js";
 import type { Nodes } from "../requests/nodes.js";
 
 /** The shortest backoff that later calls can bring about. */
-export const HURRIED_MS = 250;
+const HURRIED_MS = 250;
 
 export interface AttemptSignals {
   /** Aborted when nobody waits for the attempt any more, so that it must send nothing further. */
