@@ -57,6 +57,7 @@ await launch("bench", {
     "20 GiB of history in 256 MiB: restarts, reads and a new member",
   ),
   publishing: here("publishing", "the publish rate of the JavaScript client, beside --old BUILT_CHECKOUT"),
+  watch: here("watch", "the time until a watched map is complete, and the cost of a change in it"),
   hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
   neighbours: here("neighbours/main", "the waits of a light client beside a busy one, on one node and three"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),

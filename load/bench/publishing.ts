@@ -13,6 +13,7 @@ import { renderText } from "../lib/table.js";
 
 interface Client {
   publish(topic: string, payload: string, options: object): Promise<{ readonly offset: number }>;
+  as(token: string): Client;
 }
 
 interface Workload {
@@ -23,6 +24,8 @@ interface Workload {
   readonly hasKeys?: boolean;
   /** The number of users that share the client, and each await their own calls. */
   readonly users?: number;
+  /** Whether each user has a view. Otherwise the client has a token function, and one order for all users. */
+  readonly hasViews?: boolean;
 }
 
 interface Result {
@@ -49,13 +52,15 @@ async function measure(client: Client, { messages, topics, isAwaited, hasKeys }:
 const session = new AsyncLocalStorage<string>();
 
 /** Lets each user publish to one topic with a JWT of its own. An open node does not verify it. */
-async function measureUsers(client: Client, { messages, users = 1 }: Workload): Promise<Result> {
+async function measureUsers(client: Client, { messages, users = 1, hasViews }: Workload): Promise<Result> {
   const startMs = performance.now();
   const own: Workload = { name: "", messages: Math.ceil(messages / users), topics: 1, isAwaited: true };
   const tokenOf = (user: number): string =>
     `e30.${Buffer.from(`{"sub":"${user}"}`).toString("base64url")}.c2ln`;
   await Promise.all(
-    Array.from({ length: users }, (_, user) => session.run(tokenOf(user), () => measure(client, own))),
+    Array.from({ length: users }, (_, user) =>
+      session.run(tokenOf(user), () => measure(hasViews ? client.as(tokenOf(user)) : client, own)),
+    ),
   );
   return { perSecond: (messages * 1_000) / (performance.now() - startMs), reordered: 0 };
 }
@@ -78,6 +83,7 @@ runMain(async () => {
     { name: "to one topic", messages, topics: 1 },
     { name: "to 200 topics", messages, topics: 200 },
     { name: "awaited by 20 users", messages: few, topics: 1, users: 20 },
+    { name: "awaited by 20 views", messages: few, topics: 1, users: 20, hasViews: true },
   ];
   const checkouts = old === "" ? ["."] : [".", old];
   const dataDir = temporaryDirectory("publishing");
@@ -101,7 +107,7 @@ runMain(async () => {
           results[nth]?.push(await (workload.users ? measureUsers : measure)(client, workload));
       rows.push([`${workload.messages} ${workload.name}`, ...results.map(summaryOf)]);
     }
-    const notes = [`The median of ${rounds} rounds. Only the first and the last row await each call.`];
+    const notes = [`The median of ${rounds} rounds. Only the first and the last two rows await each call.`];
     console.log(renderText({ title: "Publishes per second", columns: ["calls", ...checkouts], rows, notes }));
     return 0;
   } finally {

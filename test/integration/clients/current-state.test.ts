@@ -171,7 +171,9 @@ describe("a subscription with retained", () => {
         );
       const subscribed = how === "a new ticket" ? { ticket } : `${root}/+/+`;
       const messages = collect(await connect({ token }).client.subscribe(subscribed, { retained: true }));
-      await expect.poll(() => texts(messages)).toEqual(["lisbon"]);
+      // Until the first live message, a reconnect repeats the retained messages anyway.
+      await backEnd.publish(`${root}/lisbon/1`, "live");
+      await expect.poll(() => texts(messages), SOON).toContain("live");
       cities = ["lisbon", "porto"];
       if (how === "a revocation") await backEnd.revocations.add({ issuer: "shop", id: jti });
       await expect.poll(() => texts(messages), SOON).toContain("porto");

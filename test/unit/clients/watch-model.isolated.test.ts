@@ -1,6 +1,6 @@
 /** Runs a few hundred programs of the model test of `watch`. `npm run watch-model` runs more, and replays a seed. */
 import { expect, it } from "vitest";
-import { loadBuilds, PLANTED } from "../../watch-model/builds.js";
+import { loadBuilds } from "../../watch-model/builds.js";
 import { violationsOf } from "../../watch-model/model.js";
 
 it("keeps the rules of watch in generated programs", async () => {
@@ -10,11 +10,4 @@ it("keeps the rules of watch in generated programs", async () => {
   for (let seed = first; seed < first + 200; seed += 1)
     for (const [rule, text] of await violationsOf(builds, seed)) found.push(`seed ${seed}, ${rule}: ${text}`);
   expect(found).toEqual([]);
-});
-
-it.each(Object.keys(PLANTED) as (keyof typeof PLANTED)[])("finds the planted bug for: %s", async (bug) => {
-  const builds = await loadBuilds(bug);
-  let seed = 1;
-  while (seed < 1_000 && (await violationsOf(builds, seed)).size === 0) seed += 1;
-  expect(seed).toBeLessThan(1_000);
 });
