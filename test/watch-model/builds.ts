@@ -16,7 +16,7 @@ export const PLANTED = {
     "({ timestampMs }) => timestampMs >= sinceMs",
     "({ position }) => after === null || position <= after || position > broker.messages.trimmedThrough(filters, 0)",
   ],
-  expiry: ["src/services/watches/watch-group.ts", "this.#note(due.name, due.name, 0);", ""],
+  expiry: ["src/services/watches/expiries.ts", "expired.push(due.message);", ""],
   deletion: [
     "src/state-machine/topics/retained.ts",
     "this.#noteChange(present.topic, present, undefined);",

@@ -1,14 +1,10 @@
 /** Collects the changes for all watchers that see the same retained messages, and sends them in shared rounds. */
 import type { Cancel } from "../../base/runtime/clock.js";
-import { DueTimes } from "../../state-machine/due-times.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { RetainedChange } from "../../state-machine/topics/retained.js";
 import type { FilterSet } from "../../topics/filter-set.js";
-import type { Task, WatchHost } from "./watch-host.js";
+import { CHANGE_BYTES, type Holder, type Task, type WatchHost } from "./watch-host.js";
 import { type Change, WatchRound } from "./watch-round.js";
-
-/** The longest sleep before an expiry, because the replicated clock can jump ahead of this process's timers. */
-const EXPIRY_CHECK_MS_MAX = 1_000;
 
 /** What a watcher sees, and how often. */
 export interface WatchScope {
@@ -25,44 +21,44 @@ export interface Pending {
   readonly replacedBytes: number;
 }
 
-export interface GroupMember {
+export interface TopicChange extends Omit<RetainedChange, "before"> {
+  readonly before: Pick<StoredMessage, "timestampMs"> | undefined;
+}
+
+export interface GroupMember extends Holder {
   /** Called with each round of the group, and the changes from which it was made. */
   offer(round: WatchRound, pending: ReadonlyMap<string, Pending>): void;
 }
 
-interface Expiry {
-  readonly name: string;
-  readonly number: number;
-  dueMs: number;
-}
-
-export class WatchGroup implements Task {
+export class WatchGroup implements Holder, Task {
   readonly scope: WatchScope;
   readonly members = new Set<GroupMember>();
   readonly #host: WatchHost;
   #pending = new Map<string, Pending>();
-  /** The state machine hides an expired message without deleting it, so the group must notice expiries itself. */
-  readonly #expiries = new Map<string, Expiry>();
-  readonly #due = new DueTimes<Expiry>();
-  #cancelExpiryCheck: Cancel | null = null;
-  #expiryCheckAtMs = 0;
   #cancelInterval: Cancel | null = null;
   #nextRoundAtMs = 0;
 
-  /** `values` are the retained messages that the group sees at present. */
-  constructor(host: WatchHost, scope: WatchScope, values: readonly StoredMessage[]) {
+  constructor(host: WatchHost, scope: WatchScope) {
     this.#host = host;
     this.scope = scope;
-    for (const value of values) if (value.expiresAtMs !== 0) this.#setExpiry(value.topic.name, value);
   }
 
-  changed({ name, before, after, replacedBytes }: RetainedChange): void {
+  changed({ name, before, after, replacedBytes }: TopicChange): void {
     const { filters, sinceMs } = this.scope;
     const value = after !== undefined && after.timestampMs >= sinceMs ? after : undefined;
     const wasVisible = before !== undefined && before.timestampMs >= sinceMs;
-    if ((value === undefined && !wasVisible) || filters.excludes(name)) return;
-    this.#setExpiry(name, value);
-    this.#note(name, value ?? name, replacedBytes);
+    if ((value === undefined && !wasVisible) || filters.excludes(name) || this.members.size === 0) return;
+    const known = this.#pending.get(name);
+    if (known !== undefined) {
+      known.change = value ?? name;
+      return;
+    }
+    if (this.#pending.set(name, { change: value ?? name, replacedBytes }).size === 1) this.schedule();
+    this.#host.hold(this, CHANGE_BYTES + name.length);
+  }
+
+  restart(): void {
+    for (const member of this.members) member.restart();
   }
 
   /** Asks for a round as soon as the interval allows. */
@@ -81,6 +77,7 @@ export class WatchGroup implements Task {
   run(): void {
     const pending = this.#pending;
     this.#pending = new Map();
+    this.#host.release(this);
     if (this.scope.intervalMs > 0)
       this.#nextRoundAtMs = this.#host.clock.monotonicMs() + this.scope.intervalMs;
     const changes = Array.from(pending.values(), ({ change }) => change);
@@ -90,44 +87,7 @@ export class WatchGroup implements Task {
 
   close(): void {
     this.#cancelInterval?.();
-    this.#cancelExpiryCheck?.();
-  }
-
-  #note(name: string, change: Change, replacedBytes: number): void {
-    const known = this.#pending.get(name);
-    if (known !== undefined) known.change = change;
-    else if (this.#pending.set(name, { change, replacedBytes }).size === 1) this.schedule();
-  }
-
-  #setExpiry(name: string, value: StoredMessage | undefined): void {
-    const old = this.#expiries.get(name);
-    if (old !== undefined) old.dueMs = 0;
-    this.#expiries.delete(name);
-    if (value === undefined || value.expiresAtMs === 0) return;
-    const expiry = { name, number: value.position, dueMs: value.expiresAtMs };
-    this.#expiries.set(name, expiry);
-    this.#due.changed(expiry);
-    this.#due.tidy(this.#expiries.values(), this.#expiries.size);
-    if (this.#cancelExpiryCheck === null || expiry.dueMs < this.#expiryCheckAtMs) this.#planExpiryCheck();
-  }
-
-  #planExpiryCheck(): void {
-    const { broker, clock } = this.#host;
-    this.#cancelExpiryCheck?.();
-    this.#cancelExpiryCheck = null;
-    const dueMs = this.#due.nextMs();
-    if (dueMs === 0) return;
-    const nowMs = broker.nowMs();
-    this.#expiryCheckAtMs = Math.min(dueMs, nowMs + EXPIRY_CHECK_MS_MAX);
-    this.#cancelExpiryCheck = clock.after(Math.max(1, this.#expiryCheckAtMs - nowMs), () => this.#expire());
-  }
-
-  #expire(): void {
-    const nowMs = this.#host.broker.nowMs();
-    for (let due = this.#due.take(nowMs); due !== undefined; due = this.#due.take(nowMs)) {
-      this.#expiries.delete(due.name);
-      this.#note(due.name, due.name, 0);
-    }
-    this.#planExpiryCheck();
+    this.#pending.clear();
+    this.#host.release(this);
   }
 }

@@ -7,11 +7,8 @@ import type { StoredMessage } from "../../state-machine/message.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 import type { Subscription } from "../../topics/subscriber.js";
 import type { GroupMember, Pending, WatchGroup, WatchScope } from "./watch-group.js";
-import type { Task, WatchHost } from "./watch-host.js";
+import { CHANGE_BYTES, type Task, type WatchHost } from "./watch-host.js";
 import { type Change, checksumOf, type WatchPage, WatchRound } from "./watch-round.js";
-
-/** The memory of a map entry, beyond the characters of its topic. */
-const MISSED_BYTES = 64;
 
 export interface WatchSink {
   /** After returning false, the sink must call `Watch.resume` when it is writable again. */
@@ -25,9 +22,6 @@ export interface Groups extends WatchHost {
   /** Adds a watch to the group for its scope, in which `values` are the current retained messages. */
   join(watch: Watch, scope: WatchScope, values: readonly StoredMessage[]): WatchGroup;
   leave(watch: Watch, group: WatchGroup): void;
-  /** Counts memory that a slow watch needs. Above the limit, the slowest watches start again, which loses nothing. */
-  hold(watch: Watch, bytes: number): void;
-  release(watch: Watch): void;
 }
 
 export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
@@ -94,7 +88,7 @@ export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
     let bytes = 0;
     for (const [name, { change, replacedBytes }] of pending) {
       // The unfinished round may still refer to the replaced message, which keeps it in memory.
-      if (!missed.has(name)) bytes += MISSED_BYTES + name.length + replacedBytes;
+      if (!missed.has(name)) bytes += CHANGE_BYTES + name.length + replacedBytes;
       missed.set(name, change);
     }
     if (this.#round !== null) {

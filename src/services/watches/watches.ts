@@ -5,9 +5,10 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { FlushTimer } from "../../topics/flush-timer.js";
+import { Expiries } from "./expiries.js";
 import { type Groups, Watch, type WatchSink } from "./watch.js";
-import { WatchGroup, type WatchScope } from "./watch-group.js";
-import type { Task } from "./watch-host.js";
+import { type TopicChange, WatchGroup, type WatchScope } from "./watch-group.js";
+import type { Holder, Task } from "./watch-host.js";
 
 export class Watches implements Groups {
   readonly broker: Groups["broker"];
@@ -15,14 +16,14 @@ export class Watches implements Groups {
   readonly #heldBytesMax: number;
   readonly #groups = new Map<string, WatchGroup>();
   readonly #byFilter = new TopicTrie<WatchGroup>();
-  readonly #watches = new Set<Watch>();
   /** A group's next round queues behind its members, so a busy node sends fewer rounds, which stay shared. */
   readonly #runnable = new Set<Task>();
   readonly #timer: FlushTimer;
-  /** What each slow watch keeps in memory. The one that has been behind the longest comes first. */
-  readonly #held = new Map<Watch, number>();
+  /** What each slow watch and each group keeps in memory. The one that has waited longest comes first. */
+  readonly #held = new Map<Holder, number>();
   #heldBytes = 0;
-  #stopObserving: Cancel | null = null;
+  /** It exists only while there are watches, so that a node without any pays nothing for them. */
+  #observing: { readonly expiries: Expiries; readonly stop: Cancel } | null = null;
 
   constructor(broker: Groups["broker"], clock: Clock, heldBytesMax: number) {
     this.broker = broker;
@@ -43,53 +44,62 @@ export class Watches implements Groups {
   }
 
   join(watch: Watch, scope: WatchScope, values: readonly StoredMessage[]): WatchGroup {
-    const group = this.#groups.get(keyOf(scope)) ?? this.#addGroup(new WatchGroup(this, scope, values));
+    const group = this.#groups.get(keyOf(scope)) ?? this.#addGroup(new WatchGroup(this, scope));
+    this.#observing ??= this.#observe();
+    if (group.members.size === 0) for (const value of values) this.#observing.expiries.add(value);
     group.members.add(watch);
-    this.#watches.add(watch);
     return group;
   }
 
   leave(watch: Watch, group: WatchGroup): void {
     this.release(watch);
-    this.#watches.delete(watch);
     group.members.delete(watch);
     if (group.members.size > 0) return;
     group.close();
     this.#groups.delete(keyOf(group.scope));
     for (const { filter } of group.scope.filters.filters) this.#byFilter.remove(filter, group);
     if (this.#groups.size > 0) return;
-    this.#stopObserving?.();
-    this.#stopObserving = null;
+    this.#observing?.stop();
+    this.#observing?.expiries.stop();
+    this.#observing = null;
   }
 
-  hold(watch: Watch, bytes: number): void {
+  hold(holder: Holder, bytes: number): void {
     if (bytes === 0) return;
-    this.#held.set(watch, (this.#held.get(watch) ?? 0) + bytes);
+    this.#held.set(holder, (this.#held.get(holder) ?? 0) + bytes);
     this.#heldBytes += bytes;
-    for (const slowest of this.#held.keys()) {
+    for (const oldest of this.#held.keys()) {
       if (this.#heldBytes <= this.#heldBytesMax) return;
-      slowest.restart();
+      oldest.restart();
     }
   }
 
-  release(watch: Watch): void {
-    this.#heldBytes -= this.#held.get(watch) ?? 0;
-    this.#held.delete(watch);
+  release(holder: Holder): void {
+    this.#heldBytes -= this.#held.get(holder) ?? 0;
+    this.#held.delete(holder);
   }
 
   #addGroup(group: WatchGroup): WatchGroup {
     this.#groups.set(keyOf(group.scope), group);
     for (const { filter } of group.scope.filters.filters) this.#byFilter.add(filter, group);
-    this.#stopObserving ??= this.broker.messages.observeRetained({
-      changed: (change) => {
-        this.#timer.published();
-        for (const matching of this.#byFilter.match(change.name)) matching.changed(change);
-      },
-      replaced: () => {
-        for (const watch of [...this.#watches]) watch.restart();
-      },
-    });
     return group;
+  }
+
+  #observe(): { readonly expiries: Expiries; readonly stop: Cancel } {
+    const changed = (change: TopicChange): void => {
+      const groups = this.#byFilter.match(change.name);
+      expiries.delete(change.name);
+      if (change.after !== undefined && groups.size > 0) expiries.add(change.after);
+      this.#timer.published();
+      for (const group of groups) group.changed(change);
+    };
+    const expiries = new Expiries(this, (before) =>
+      changed({ name: before.topic.name, before, after: undefined, replacedBytes: 0 }),
+    );
+    const replaced = (): void => {
+      for (const group of [...this.#groups.values()]) group.restart();
+    };
+    return { expiries, stop: this.broker.messages.observeRetained({ changed, replaced }) };
   }
 
   #turn(): void {

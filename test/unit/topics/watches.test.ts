@@ -19,7 +19,7 @@ function setUp(values: number, heldBytesMax = 1e9) {
     for (let turn = 0; turn < 3; turn += 1) clock.advance(100);
   };
   for (let nth = 0; nth < values; nth += 1) set(nth);
-  const open = () => {
+  const open = (intervalMs = 0) => {
     const sink = { pages: [] as WatchPage[], isFull: false };
     const watch = watches.open(
       {
@@ -27,7 +27,7 @@ function setUp(values: number, heldBytesMax = 1e9) {
         show: (page) => void sink.pages.push(page),
         failed: expect.unreachable,
       },
-      { filters: filterSetOf(["t/+"]), sinceMs: 0, intervalMs: 0 },
+      { filters: filterSetOf(["t/+"]), sinceMs: 0, intervalMs },
       null,
     );
     watch.resume();
@@ -61,6 +61,16 @@ it("a watcher that reads nothing starts again with all values once it holds too 
   settle();
   expect(stuck.pages.map(({ isReset, values }) => [isReset, values.length])).toEqual([[true, 100]]);
   expect(fast.pages.map(({ isReset }) => isReset)).toEqual(Array(100).fill(false));
+});
+
+it("a watcher with a long interval gets all values early, rather than keeping too many changes", () => {
+  const { set, settle, open } = setUp(100, 5_000);
+  const hourly = open(3_600_000);
+  for (let nth = 0; nth < 100; nth += 1) {
+    set(nth, "new");
+    settle();
+  }
+  expect(hourly.pages.map(({ isReset, values }) => [isReset, values.length])).toContainEqual([true, 100]);
 });
 
 it.each([100, 100_000])(

@@ -204,11 +204,11 @@ class SharedConnection {
   /** Waits for a slow loop as long as that delays no other, and otherwise leaves it out until it has caught up. */
   async #relieve(buffer: StreamBuffer): Promise<void> {
     const { signal } = this.#upToDate;
-    const isAlone = (): boolean => this.#buffers.size === 1 && !signal.aborted;
+    const isAlone = (): boolean => this.#buffers.size === 1 && this.#buffers.has(buffer) && !signal.aborted;
     while (buffer.isFull && isAlone()) await buffer.changed.wait(signal);
     // A fast loop has only been waiting for its turn.
     if (buffer.isFull) await pause(0, undefined, buffer.changed.wait(signal));
-    if (!buffer.isFull) return;
+    if (!buffer.isFull || !this.#buffers.has(buffer)) return;
     buffer.isPaused = true;
     this.#attempt?.paused.add(buffer);
     this.#replaceSoon();

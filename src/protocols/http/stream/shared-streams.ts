@@ -55,10 +55,21 @@ export async function openSharedStreams(
       return opened;
     }),
   );
-  if (shared === null) return;
-  void context.clock.scheduler.each(streams.entries(), ([index, asked]) => {
+  if (shared !== null) void openParts(context, response, shared, streams);
+}
+
+/** Begins one stream in each of the user's turns, because each may have to list many retained messages. */
+async function openParts(
+  context: RouteContext,
+  response: ServerResponse,
+  shared: SharedResponse,
+  streams: readonly z.output<typeof part>[],
+): Promise<void> {
+  for (const [index, asked] of streams.entries()) {
+    if (shared.isOver) return;
     void openPart(context, response, shared, index, asked);
-  });
+    await context.clock.scheduler.nextTurn({ user: shared.identity.user });
+  }
 }
 
 async function openPart(
