@@ -23,7 +23,7 @@ export const PLANTED = {
     "",
   ],
   permissions: ["src/services/watches/watch.ts", "{ ...this.#scope, filters };", "this.#scope;"],
-  restore: ["src/protocols/http/stream/opening.ts", 'error.code === "invalid_cursor"', "false"],
+  restore: ["src/protocols/http/routes/stream-opening.ts", 'error.code === "invalid_cursor"', "false"],
   failover: ["clients/js/src/watching/retained-copy.ts", "checksum !== undefined &&", "false &&"],
   snapshot: ["src/replica/reading/message-reader.ts", "observer.replaced();", ""],
   transaction: [

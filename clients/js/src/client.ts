@@ -113,7 +113,7 @@ import {
 import type { Subscribed } from "./subscribing/stream-target.js";
 import type { SubscribeOptions } from "./subscribing/subscribing.js";
 import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
-import { type PresencesOptions, Subscriptions } from "./subscribing/subscriptions.js";
+import { type PresencesOptions, Subscriptions } from "./subscriptions.js";
 import type { WatchOptions } from "./watching/watch.js";
 import type { WatchedValues } from "./watching/watched-values.js";
 import { WriteQueue } from "./writes/write-queue.js";

@@ -133,7 +133,7 @@ export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./
 export type { Subscribed } from "./subscribing/stream-target.js";
 export type { SubscribeOptions } from "./subscribing/subscribing.js";
 export type { PendingSubscription, Subscription } from "./subscribing/subscription.js";
-export type { PresencesOptions } from "./subscribing/subscriptions.js";
+export type { PresencesOptions } from "./subscriptions.js";
 export { onLoginChange } from "./tabs/login-changes.js";
 export { Watcher } from "./watcher.js";
 export type { WatchOptions } from "./watching/watch.js";

@@ -3,9 +3,18 @@
  * The entry point of `jangada/react`. The hooks connect in effects, so they render as "loading" on a server, and they
  * disconnect when their component unmounts.
  */
-import { createContext, createElement, type ReactNode, useContext, useEffect, useRef, useState } from "react";
+import {
+  createContext,
+  createElement,
+  type ReactNode,
+  useContext,
+  useEffect,
+  useReducer,
+  useRef,
+  useState,
+} from "react";
 import type { TicketSource } from "./authentication/tickets.js";
-import type { JangadaError } from "./base/errors.js";
+import { isRefusal, type JangadaError } from "./base/errors.js";
 import { Jangada } from "./client.js";
 import type { TopicMessage } from "./messages/message.js";
 import type { InvalidOptions, OutputOf, Read, Schema } from "./messages/schema.js";
@@ -13,7 +22,8 @@ import type { Presence } from "./subscribing/presences.js";
 import type { Subscribed } from "./subscribing/stream-target.js";
 import type { SubscribeOptions } from "./subscribing/subscribing.js";
 import type { LoopOptions } from "./subscribing/subscription.js";
-import type { PresencesOptions } from "./subscribing/subscriptions.js";
+import type { PresencesOptions } from "./subscriptions.js";
+import { onLoginChange } from "./tabs/login-changes.js";
 import { Watcher } from "./watcher.js";
 import type { WatchOptions } from "./watching/watch.js";
 import { WatchedValues } from "./watching/watched-values.js";
@@ -31,6 +41,8 @@ export type LiveStatus = "idle" | "loading" | "live" | "reconnecting" | "ended" 
 export interface Live {
   readonly status: LiveStatus;
   readonly error: JangadaError | undefined;
+  /** Starts the hook again, for example after an error that a new grant or token has removed. */
+  readonly retry: () => void;
 }
 
 export interface HookOptions<Client = Jangada> {
@@ -137,6 +149,8 @@ interface Loop<Item, Data> {
   add(data: Data, item: Item, options: object): Data;
 }
 
+type State<Data> = Omit<Live, "retry"> & { readonly data: Data };
+
 interface Arguments {
   readonly filters: Subscribed | null;
   readonly options: object;
@@ -148,9 +162,12 @@ function useLoop<Item, Data>(
   options: object,
   loop: Loop<Item, Data>,
 ): Live & { readonly data: Data } {
-  const key = JSON.stringify([filters, { ...options, client: undefined, schema: undefined }]);
+  const [restarts, retry] = useReducer((count: number) => count + 1, 0);
+  // The next user must not see the previous one's data, and may be allowed what that one was not.
+  useEffect(() => onLoginChange(retry), []);
+  const key = JSON.stringify([restarts, filters, { ...options, client: undefined, schema: undefined }]);
   const newest = useRef<Arguments>({ filters, options });
-  const [shown, show] = useState<{ client: object; key: string; state: Live & { readonly data: Data } }>();
+  const [shown, show] = useState<{ client: object; key: string; state: State<Data> }>();
   useEffect(() => {
     newest.current = { filters, options };
   });
@@ -158,7 +175,7 @@ function useLoop<Item, Data>(
   useEffect(() => {
     if (filters === null) return;
     const over = new AbortController();
-    const onState = (state: Live & { readonly data: Data }): void => {
+    const onState = (state: State<Data>): void => {
       if (!over.signal.aborted) show({ client, key, state });
     };
     void run(loop, filters, newest, over.signal, onState);
@@ -168,8 +185,8 @@ function useLoop<Item, Data>(
     };
   }, [client, key]);
   // The data of earlier filters must not be shown, not even for the render before the effect.
-  if (shown?.client === client && shown.key === key) return shown.state;
-  return { data: loop.initial, status: filters === null ? "idle" : "loading", error: undefined };
+  if (shown?.client === client && shown.key === key) return { ...shown.state, retry };
+  return { data: loop.initial, status: filters === null ? "idle" : "loading", error: undefined, retry };
 }
 
 async function run<Item, Data>(
@@ -177,7 +194,7 @@ async function run<Item, Data>(
   filters: Subscribed,
   newest: { readonly current: Arguments },
   signal: AbortSignal,
-  onState: (state: Live & { readonly data: Data }) => void,
+  onState: (state: State<Data>) => void,
 ): Promise<void> {
   let data = loop.initial;
   let isLoaded = false;
@@ -203,7 +220,8 @@ async function run<Item, Data>(
     }
     onState({ data, status: "ended", error: undefined });
   } catch (error) {
-    onState({ data, status: "error", error: error as JangadaError });
+    const failure = error as JangadaError;
+    onState({ data: isRefusal(failure) ? loop.initial : data, status: "error", error: failure });
   }
 }
 

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { JangadaProvider, useMessages, usePresence, useRetained } from "../../../clients/js/src/react.js";
+import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.js";
 import { builtFile } from "../../../load/lib/paths.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 
@@ -19,7 +20,12 @@ beforeAll(async () => {
   client = new Jangada(node.url);
   window = new Window({ url: node.url });
   // Stub only the globals that React and the client use. `fetch` and streams remain Node's.
-  const globals = { window, document: window.document, location: { origin: node.url } };
+  const globals = {
+    window,
+    document: window.document,
+    navigator: { userAgent: "" },
+    location: { origin: node.url },
+  };
   for (const [name, value] of Object.entries(globals)) vi.stubGlobal(name, value);
 });
 afterAll(async () => {
@@ -93,6 +99,30 @@ it("useMessages keeps the newest messages, and calls the latest onMessage once f
   await client.topics.delete("room");
   await expect.poll(page.text).toBe("second ended b,c");
   expect(calls).toEqual(["first a", "second b", "second c"]);
+});
+
+it("after a login in any tab, the hooks drop their data and start again, also after an error", async () => {
+  let user: string | undefined;
+  const refusing = new Jangada(node.url, {
+    fetch: async (url, init) =>
+      user ? fetch(url, init) : Response.json({ code: "login_required" }, { status: 401 }),
+  });
+  const text = (): string => {
+    const { messages, status } = useMessages("private");
+    return `${status} ${messages.map((message) => message.text())}`;
+  };
+  const page = await mount(text, {}, refusing);
+  const logIn = async (next: string | undefined, status: string): Promise<void> => {
+    user = next;
+    announceLoginChange(true);
+    await expect.poll(page.text).toBe(`${status} `);
+  };
+  await expect.poll(page.text).toBe("error ");
+  await logIn("ana", "live");
+  await client.publish("private", "for ana");
+  await expect.poll(page.text).toBe("live for ana");
+  await logIn("bia", "live");
+  await logIn(undefined, "error");
 });
 
 it("usePresence lists who is online, with the provider's client", async () => {

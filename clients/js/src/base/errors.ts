@@ -133,6 +133,11 @@ export function hasCode(failure: unknown, ...codes: readonly ErrorCode[]): boole
   return failure instanceof JangadaError && codes.includes(failure.code);
 }
 
+/** Returns whether a node has refused the client's credentials or permissions. */
+export function isRefusal(failure: unknown): boolean {
+  return failure instanceof JangadaError && (failure.status === 401 || failure.status === 403);
+}
+
 export function withUnknownOutcome(failure: JangadaError): JangadaError {
   return new JangadaError(failure.code, failure.message, {
     ...failure,

@@ -1,6 +1,6 @@
 /** Implements `watch`: reads rounds as fast as they come, and yields the newest map whenever the loop asks for one. */
 import { Condition } from "../base/condition.js";
-import { hasCode, JangadaError } from "../base/errors.js";
+import { hasCode, isRefusal, type JangadaError } from "../base/errors.js";
 import { type MessageRecord, type PublisherOptions, TopicMessage } from "../messages/message.js";
 import {
   type AnySchema,
@@ -98,8 +98,7 @@ export async function* watchMaps<Value>(
   } catch (failure) {
     if (options.signal?.aborted) return;
     // A reader that may no longer see the values must not keep showing them.
-    const isRefused = failure instanceof JangadaError && (failure.status === 401 || failure.status === 403);
-    if (isRefused && values?.size)
+    if (isRefusal(failure) && values?.size)
       yield WatchedValues.after(values, new Map(Array.from(values.keys(), (topic) => [topic, undefined])));
     throw failure;
   } finally {

@@ -13,11 +13,11 @@ import { flagAlias, Query } from "../request/query.js";
 import { replayQuery } from "../request/replay.js";
 import { topicParams } from "../request/topic-path.js";
 import { type StreamFilter, streamFilterSchema } from "../stream/filter-starts.js";
-import { APPLIED_HEADER, assertReadable, openStream } from "../stream/opening.js";
-import { openSharedStreams, sharedBody } from "../stream/shared-streams.js";
 import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
 import { SCOPE_HEADER } from "../stream/streams.js";
 import type { Route, RouteContext } from "./route.js";
+import { openSharedStreams, sharedBody } from "./shared-streams.js";
+import { APPLIED_HEADER, assertReadable, openStream } from "./stream-opening.js";
 
 const streamBody = z
   .strictObject({

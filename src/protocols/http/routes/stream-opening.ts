@@ -22,21 +22,21 @@ import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import { type CorsHeaders, exposing } from "../request/origins.js";
 import { isTicketAddress } from "../request/ticket-address.js";
-import type { RouteContext } from "../routes/route.js";
-import { topicNamed } from "../routes/topics.js";
-import { withEndToCome } from "./cursor.js";
-import { findFilterStarts, type StreamFilter } from "./filter-starts.js";
-import { isHidden, pastHidden } from "./hidden-history.js";
-import type { StreamHeaders, StreamOutput } from "./stream-output.js";
+import { withEndToCome } from "../stream/cursor.js";
+import { findFilterStarts, type StreamFilter } from "../stream/filter-starts.js";
+import { isHidden, pastHidden } from "../stream/hidden-history.js";
+import type { StreamHeaders, StreamOutput } from "../stream/stream-output.js";
 import {
   type StreamPlan,
   type StreamSubject,
   startingAfter,
   streamPlanOf,
   subjectOf,
-} from "./stream-plan.js";
-import { StreamPresence } from "./stream-presence.js";
-import { streamHeaders } from "./streams.js";
+} from "../stream/stream-plan.js";
+import { StreamPresence } from "../stream/stream-presence.js";
+import { streamHeaders } from "../stream/streams.js";
+import type { RouteContext } from "./route.js";
+import { topicNamed } from "./topics.js";
 
 /** A request for one stream. Several may share an HTTP request and its response. */
 export interface StreamCall {

@@ -7,11 +7,11 @@ import { isAccessError } from "../access/requirement.js";
 import { checkStreamQuota, reserveStreamQuota, withStreamQuota } from "../access/stream-permissions.js";
 import { problemOfError } from "../problem.js";
 import { Query } from "../request/query.js";
-import type { RouteContext } from "../routes/route.js";
-import { openStream } from "./opening.js";
-import { SharedResponse } from "./shared-response.js";
-import { EVENT_STREAM_TYPE } from "./stream-formats.js";
-import { streamHeaders } from "./streams.js";
+import { SharedResponse } from "../stream/shared-response.js";
+import { EVENT_STREAM_TYPE } from "../stream/stream-formats.js";
+import { streamHeaders } from "../stream/streams.js";
+import type { RouteContext } from "./route.js";
+import { openStream } from "./stream-opening.js";
 
 const ONE_CONNECTION = { connections: 1, subscriptions: 0 };
 const PART_HEADERS = { accept: EVENT_STREAM_TYPE };

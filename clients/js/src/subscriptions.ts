@@ -1,14 +1,14 @@
 /** Opens the subscriptions, watches and presence lists of one client or view, and reconnects them after a new token. */
 
-import { warn } from "../base/warnings.js";
-import { TopicMessage } from "../messages/message.js";
-import { type Gap, gapError } from "../streams/stream-item.js";
-import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "../watching/watch.js";
-import type { WatchedValues } from "../watching/watched-values.js";
-import { type Presence, presenceIn } from "./presences.js";
-import { Reauthentication } from "./reauthentication.js";
-import type { StreamClient, Subscribed } from "./stream-target.js";
-import { type SubscribeOptions, Subscriber } from "./subscribing.js";
+import { warn } from "./base/warnings.js";
+import { TopicMessage } from "./messages/message.js";
+import { type Gap, gapError } from "./streams/stream-item.js";
+import { type Presence, presenceIn } from "./subscribing/presences.js";
+import { Reauthentication } from "./subscribing/reauthentication.js";
+import type { StreamClient, Subscribed } from "./subscribing/stream-target.js";
+import { type SubscribeOptions, Subscriber } from "./subscribing/subscribing.js";
+import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "./watching/watch.js";
+import type { WatchedValues } from "./watching/watched-values.js";
 
 export type PresencesOptions = Omit<WatchOptions, "latest">;
 
