@@ -126,7 +126,7 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
             .replace("{name}", route.startsWith("DELETE") ? "unknown" : name);
           const sent = body && JSON.parse(JSON.stringify(body).replaceAll("TOPIC", `${kept}/a`));
           const answer = await ask(node, proof, request, sent);
-          await (route.endsWith("/stream") ? answer.body?.cancel() : answer.arrayBuffer());
+          await (/\/streams?$/.test(route) ? answer.body?.cancel() : answer.arrayBuffer());
           const isPermitted =
             act === "public"
               ? route !== "GET /login" || !BAD_LOGINS.includes(name)
