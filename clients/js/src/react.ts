@@ -29,12 +29,9 @@ import type { WatchOptions } from "./watching/watch.js";
 import { WatchedValues } from "./watching/watched-values.js";
 
 /**
- * - `idle`: the filters are `null`.
- * - `loading`: nothing has arrived yet.
- * - `live`: the data is current.
- * - `reconnecting`: the data is from before the connection was lost.
- * - `ended`: the subscription has reached its final message, its topic was deleted, or its client was closed.
- * - `error`: it has stopped because of `error`.
+ * The state of a hook. It is `idle` if its filters are `null`, and `loading` until something has arrived. The data is
+ * current while it is `live`, and from before the connection was lost while it is `reconnecting`. It has `ended` after
+ * a final message, a deleted topic or a closed client, and is `error` after a failure.
  */
 export type LiveStatus = "idle" | "loading" | "live" | "reconnecting" | "ended" | "error";
 
