@@ -32,8 +32,8 @@ export interface Feature extends Partial<Record<Interface, Setup>> {
   readonly work: string;
   /** A feature without a size is measured once, on an empty node. */
   readonly size?: Size;
-  /** Whether the operation's input or result is in proportion to the size. That of a ranking or a sum is "all rows". */
-  readonly grows?: true | "all rows";
+  /** Whether the operation's input or result is in proportion to the size. */
+  readonly grows?: true;
   /** Creates the state that the feature's rows share on a node. */
   readonly prepare?: (context: Context) => Promise<unknown>;
   /** Whether mosquitto runs the `mqtt` or `serve` row too. */

@@ -1,13 +1,13 @@
 /** Judges the measured rows, and formats them as a table. */
 import { formatNumber, type Table } from "../../lib/table.js";
-import type { Feature, Size } from "./feature.js";
+import type { Size } from "./feature.js";
 
 /** One line of the table. Times are the milliseconds of one operation. */
 export interface Line {
   readonly name: string;
   readonly work: string;
   readonly size?: Size | undefined;
-  readonly grows?: Feature["grows"] | undefined;
+  readonly grows?: boolean | undefined;
   /** The time at the usual size, and then at ten times that if the row has a size. */
   readonly ms: readonly number[];
   /** The other program, with its time at the larger size. It has no time if it is not installed. */
@@ -45,12 +45,7 @@ function formatFigure(value: number | undefined): string {
 export function cellsOf(line: Line): string[] {
   const { name, work, size, grows, ms, peer, target } = line;
   return [
-    ...[
-      name,
-      work,
-      size === undefined ? "-" : `${formatNumber(size[0])} ${size[1]}`,
-      grows === true ? "yes" : (grows ?? ""),
-    ],
+    ...[name, work, size === undefined ? "-" : `${formatNumber(size[0])} ${size[1]}`, grows ? "yes" : ""],
     ...[ms[0], ms[1], growthOf(line)].map(formatFigure),
     ...(peer === undefined
       ? ["", "", ""]
@@ -70,7 +65,6 @@ export function tableOf(lines: readonly Line[]): Table {
     notes: [
       'Times are the CPU time of the server. A row that ends in "command" has that of the command instead, and one that ends in "elapsed" has the inverse of a rate.',
       `GROWS marks a ratio above ${GROWTH_MAX.constant}, or above ${GROWTH_MAX.proportional} if the input or result grows with the size. MISSES marks a row above its target, which is a multiple of the peer's time. Peers run at the larger size.`,
-      'An operation with "all rows" ranks, sums or searches every topic, session or delayed message, although its result is short.',
       ...lines.flatMap(({ name, failure }) => (failure === undefined ? [] : `${name} failed: ${failure}`)),
     ],
   };

@@ -61,7 +61,6 @@ export const inspecting: readonly Feature[] = [
     name: "topics-largest",
     work: "list the 100 largest topics",
     size: TOPICS,
-    grows: "all rows",
     http: (c) =>
       c.get<Wire.TopicPage>(`/topics?sort=bytes&limit=${PAGE}`, ({ topics }) => topics[0]?.name === "camera"),
     js: (c) => async () =>
@@ -79,7 +78,6 @@ export const inspecting: readonly Feature[] = [
     name: "tree",
     work: "list 100 rows of the tree",
     size: TOPICS,
-    grows: "all rows",
     http: (c) => c.get<Wire.TreePage>(`/tree?open=tele&limit=${PAGE}`, ({ rows }) => rows.length === PAGE),
   },
   {
@@ -96,7 +94,6 @@ export const inspecting: readonly Feature[] = [
     name: "trace",
     work: "trace a command to an offline device",
     size: SESSIONS,
-    grows: "all rows",
     http: (c) => tracing(c, (topic) => c.ask("GET", `/trace?topic=${topic}`)),
     js: (c) => tracing(c, (topic) => c.js.trace(topic)),
     cli: (c) => tracing(c, (topic) => c.cli(`trace ${topic}`)),
@@ -120,7 +117,6 @@ export const inspecting: readonly Feature[] = [
     name: "session-lag",
     work: "list the 100 sessions that lag most",
     size: SESSIONS,
-    grows: "all rows",
     http: (c) =>
       c.get<Wire.SessionPage>(`/sessions?sort=lag&limit=${PAGE}`, ({ sessions }) => sessions.length === PAGE),
   },
@@ -136,7 +132,6 @@ export const inspecting: readonly Feature[] = [
     name: "client-list",
     work: "list 100 clients of the cluster",
     size: SESSIONS,
-    grows: "all rows",
     http: (c) =>
       c.get<Wire.ClientList>(`/cluster/clients?limit=${PAGE}`, ({ clients }) => clients.length === PAGE),
     cli: (c) => c.command(`clients ls --limit ${PAGE} --json`, PAGE),
@@ -185,7 +180,6 @@ export const inspecting: readonly Feature[] = [
     name: "doctor",
     work: "check the node's health",
     size: SESSIONS,
-    grows: "all rows",
     cli: (c) => c.command("doctor", /\S/),
   },
   {

@@ -287,7 +287,6 @@ export const jobs: readonly Feature[] = [
     name: "delayed-list",
     work: "list the next 100 delayed messages",
     size: WAITING,
-    grows: "all rows",
     prepare: addWaiting,
     http: (c) => c.get<Wire.DelayedPage>("/delayed?limit=100", ({ delayed }) => delayed.length === 100),
   },

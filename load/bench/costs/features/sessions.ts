@@ -227,7 +227,6 @@ export const sessions: readonly Feature[] = [
     name: "resume-subscriptions",
     work: "a session returns, with its subscriptions, to one message",
     size: SUBSCRIPTIONS,
-    grows: true,
     mosquitto: true,
     mqtt: (c) => resuming(c, [c.topic, ...filtersOf(c, c.size)], () => publishTo(c, c.topic, 1)),
   },
