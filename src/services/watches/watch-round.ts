@@ -33,7 +33,7 @@ export class WatchRound {
   readonly #changes: readonly Change[];
   readonly #end: RoundEnd;
   readonly #isReset: boolean;
-  /** Most rounds have one page. All watchers get the same object for it, so that it is encoded once. */
+  /** The first page, which is usually the only one. It is cached so that all watchers share one encoding of it. */
   #first: WatchPage | undefined;
 
   constructor(changes: readonly Change[], end: RoundEnd, isReset = false) {

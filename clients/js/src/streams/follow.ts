@@ -12,7 +12,7 @@ export type ConnectionState =
   /** The connection was lost or could not be made. The next attempt is in `retryInMs` milliseconds. */
   | { readonly state: "lost"; readonly code: ErrorCode; readonly reason: string; readonly retryInMs: number };
 
-/** A connection's state as the client itself sees it. `scope` stands for the topics that it may read. */
+/** A connection's state, with an internal `scope`: the node's hash of the topics that the client may read. */
 export type Connection = ConnectionState & { readonly scope?: string | undefined };
 
 const FIRST_WAIT_MS_MAX = 1_000;

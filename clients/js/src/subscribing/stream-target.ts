@@ -33,7 +33,7 @@ export interface StreamTarget {
   readonly filters: readonly string[];
   readonly credentials: Credentials;
   readonly mayShareWithTabs: boolean;
-  /** Must be called whenever the connection opens or is lost. */
+  /** Reports that the connection has opened or been lost. The stream's reader must call it for each change. */
   readonly noteState: (state: ConnectionState) => void;
 }
 

@@ -187,7 +187,10 @@ async function planOf(context: RouteContext, call: StreamCall, subject: StreamSu
   }
 }
 
-/** Opens a stream, unless it returns a response instead. Nothing has been sent if it throws. */
+/**
+ * Opens a stream. A HEAD request and a finished `?until=end` stream get none, so for them it returns the response that
+ * the caller must send. Nothing has been sent if it throws.
+ */
 export async function openStream(
   context: RouteContext,
   call: StreamCall,
