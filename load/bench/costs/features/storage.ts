@@ -1,8 +1,10 @@
-/** The rows for starting a node or a command, and for backups. */
+/** The rows for starting a node or a command, for backups and for erasure. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import type * as Wire from "../../../../clients/js/src/wire.js";
 import { askOnce } from "../../../lib/http-client.js";
 import { startServer } from "../../../lib/server.js";
+import { waitUntil } from "../../../lib/support.js";
 import type { Context } from "../context.js";
 import { type Feature, type Size, TOPICS } from "../feature.js";
 import { USED } from "../used-node.js";
@@ -24,6 +26,16 @@ async function isRestored(c: Context): Promise<boolean> {
   const { child, http } = await startServer({ dataDir: join(c.directory, "data"), program: c.build.program });
   const { body } = await askOnce(http, "GET", "/topics/camera").finally(() => child.stop("SIGKILL"));
   return JSON.parse(body).messages === USED.pictures * c.host.scale;
+}
+
+/** Erases what was deleted, and waits until the node has rewritten its files. */
+async function erase(c: Context): Promise<boolean> {
+  const { through } = await c.ask<Wire.Erasure>("POST", "/erasure");
+  return waitUntil(
+    async () => (await c.ask<Wire.Erasure>("POST", `/erasure?through=${through}`)).done,
+    30_000,
+    100,
+  );
 }
 
 export const storage: readonly Feature[] = [
@@ -72,5 +84,12 @@ export const storage: readonly Feature[] = [
       run: c.command("restore saved --data-dir data", /./),
       after: () => isRestored(c),
     }),
+  },
+  {
+    name: "erase",
+    work: "erase a deleted topic, which rewrites the state",
+    size: TOPICS,
+    grows: true,
+    http: (c) => ({ before: () => c.publish().then(() => c.ask("DELETE", c.path)), run: () => erase(c) }),
   },
 ];
