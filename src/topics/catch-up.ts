@@ -4,10 +4,10 @@
  */
 
 import type { Clock } from "../base/runtime/clock.js";
-import { BoundedCaches } from "./bounded-caches.js";
 import { FlushTimer } from "./flush-timer.js";
 import { type CatchUpPage, PageReader, type PageSource } from "./page-reader.js";
 import { RecentBatches } from "./recent-batches.js";
+import { SelectionCache } from "./selection-cache.js";
 import type { Flusher, TopicBroker } from "./topic-broker.js";
 import type { PresentTopics } from "./topic-selection.js";
 
@@ -78,7 +78,7 @@ export class SubscriberCatchUp implements PageSource {
     this.limits = limits;
     this.#clock = clock;
     this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_RATIO);
-    this.selections = new BoundedCaches(flusher.shares.cacheBytes);
+    this.selections = new SelectionCache(topics, flusher.shares.cacheBytes);
     const turn = (): void => {
       this.#isQueued = false;
       flusher.run(() => this.turn());

@@ -15,6 +15,8 @@ export interface FanoutShares {
   readonly notedBytes: number;
   /** Each of the three caches of matches between filters and topics. Beyond it, the cache is emptied. */
   readonly cacheBytes: number;
+  /** Each of the two caches of large filter sets whose subscribers have left. Beyond it, a set is built again. */
+  readonly idleBytes: number;
 }
 
 export function fanoutShares(totalBytes: number): FanoutShares {
@@ -22,6 +24,7 @@ export function fanoutShares(totalBytes: number): FanoutShares {
     queueBytes: totalBytes / 4,
     listBytes: totalBytes / 4,
     notedBytes: totalBytes / 4,
-    cacheBytes: totalBytes / 12,
+    cacheBytes: totalBytes / 16,
+    idleBytes: totalBytes / 32,
   };
 }

@@ -65,6 +65,9 @@ const SEARCHED_MIN = 16;
  */
 const DERIVED_MIN = 32;
 
+/** The number of filters from which a set is worth keeping for a subscriber that may return. */
+export const LARGE_SET_MIN = 32;
+
 /**
  * Preallocated delivery options for the common case without Retain As Published or Subscription Identifiers,
  * indexed by QoS.
@@ -77,7 +80,6 @@ const PLAIN_MATCHES = ([0, 1, 2] as const).map(
 interface Derivation {
   readonly log: FilterLog;
   readonly version: number;
-  readonly footprint: FilterFootprint;
 }
 
 export class FilterSet {
@@ -115,6 +117,7 @@ export class FilterSet {
   /** The values of `asked` and `filters`. A derived set computes them on first use. */
   #asked: readonly Filter[] | null = null;
   #filters: readonly Filter[] | null = null;
+  #footprint: FilterFootprint | null;
 
   /**
    * Creates a set from valid filters, or from the newest version in a log. If a filter is repeated, the last
@@ -123,7 +126,8 @@ export class FilterSet {
    */
   constructor(filters: Iterable<Filter> | FilterLog, excluding = 0) {
     const log = filters instanceof FilterLog ? filters : null;
-    this.#derivation = log && { log, version: log.version, footprint: log.footprint };
+    this.#derivation = log && { log, version: log.version };
+    this.#footprint = log?.footprint ?? null;
     if (!(filters instanceof FilterLog)) this.#asked = sortedUnique([...filters]);
     const tally = log?.tally ?? new FilterTally(this.asked);
     const { uniform } = tally;
@@ -163,7 +167,9 @@ export class FilterSet {
   }
 
   get footprint(): FilterFootprint {
-    return this.#derivation?.footprint ?? footprintOf(this.asked, this.key.length);
+    const footprint = this.#footprint ?? footprintOf(this.asked, this.key.length);
+    if (this.size >= LARGE_SET_MIN) this.#footprint = footprint;
+    return footprint;
   }
 
   /** Returns the filter with the text `name`, as the client subscribed to it. */

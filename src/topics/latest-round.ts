@@ -60,6 +60,11 @@ export class LatestRound {
   #search: Steps<void> | null = null;
   /** The number of concurrent reads for the next page. It stays low if the messages are large. */
   #readsAtOnce = 1;
+  /**
+   * Whether a stored page is fetched with a single read, however far apart its messages are. That ends once such a
+   * read fails or finds mostly superseded messages.
+   */
+  #readsWholePages = true;
 
   constructor(options: LatestRoundOptions) {
     this.#options = options;
@@ -162,11 +167,12 @@ export class LatestRound {
   async #readStored(draft: Draft): Promise<CatchUpPage> {
     const { source } = this.#options;
     const bytes = source.limits.catchUpPageBytesMax;
-    const queries: ReadQuery[] = [];
-    for (const query of this.#queries(draft.after, Math.ceil(bytes / this.#readsAtOnce)))
-      if (queries.push(query) === this.#readsAtOnce) break;
     source.readBegan(bytes);
     try {
+      if (this.#readsWholePages && (await this.#readWholePage(draft, bytes))) return this.#finish(draft);
+      const queries: ReadQuery[] = [];
+      for (const query of this.#queries(draft.after, Math.ceil(bytes / this.#readsAtOnce)))
+        if (queries.push(query) === this.#readsAtOnce) break;
       const reads = await Promise.all(
         queries.map(async (query) => ({ query, page: await source.store.read(query) })),
       );
@@ -178,14 +184,28 @@ export class LatestRound {
     }
   }
 
-  /** Yields the store queries for one page. Each covers messages that lie close together. */
-  *#queries(after: number, bytesMax: number): Iterable<ReadQuery> {
+  /** Fills a page with one read of all its topics. Returns false if its messages must be read separately. */
+  async #readWholePage(draft: Draft, bytesMax: number): Promise<boolean> {
+    const [whole] = this.#queries(draft.after, bytesMax, Number.POSITIVE_INFINITY);
+    const [first] = this.#queries(draft.after, bytesMax);
+    if (whole === undefined || whole.through === first?.through) return false;
+    const topics = this.#indexAbove(whole.through) - this.#indexAbove(whole.after);
+    const query = { ...whole, messagesMax: Math.min(whole.messagesMax, 2 * topics) };
+    // The read can fail at a damaged message that the round does not need. Any other error occurs again.
+    const page = await this.#options.source.store.read(query).catch(() => null);
+    if (page !== null) this.#add(draft, query, page);
+    this.#readsWholePages &&= page !== null && page.messages.length < 2 * draft.messages.length;
+    return page !== null;
+  }
+
+  /** Yields the store queries for one page. Each covers messages that are at most `distanceMax` apart. */
+  *#queries(after: number, bytesMax: number, distanceMax = READ_DISTANCE_MAX): Iterable<ReadQuery> {
     const messagesMax = this.#options.source.limits.catchUpPageMessagesMax;
     let from = this.#indexAbove(after);
     const end = Math.min(this.#positions.length, from + messagesMax);
     for (let to = from + 1; to <= end; to += 1) {
       const through = this.#positionAt(to - 1);
-      if (to < end && this.#positionAt(to) - through <= READ_DISTANCE_MAX) continue;
+      if (to < end && this.#positionAt(to) - through <= distanceMax) continue;
       const topics = { ids: [...this.#topicIds.subarray(from, to)] };
       yield { topics, after: this.#positionAt(from) - 1, through, messagesMax, bytesMax };
       from = to;

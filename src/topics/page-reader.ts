@@ -4,23 +4,12 @@
  */
 
 import { assertInvariant } from "../base/errors.js";
-import type { PageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
-import type { BoundedCaches } from "./bounded-caches.js";
-import { REFERENCE_BYTES } from "./fanout-memory.js";
-import { FilterSet } from "./filter-set.js";
+import type { PageStore, ReadPage, ReadQuery } from "../store/message-store.js";
+import { FilterSet, LARGE_SET_MIN } from "./filter-set.js";
 import type { BatchCache, RecentBatches } from "./recent-batches.js";
+import type { SelectionCache } from "./selection-cache.js";
 import { DeliveryBatch } from "./subscriber.js";
-import { type PresentTopics, selectTopics, topicMatcher } from "./topic-selection.js";
-
-/**
- * The topics that match `filters`. `at` records how many topics had been created when they were selected. If
- * more have been created since, a list of topics may be incomplete and is computed again.
- */
-interface CachedSelection {
-  readonly filters: FilterSet;
-  readonly topics: TopicSelection;
-  readonly at: number;
-}
+import { type PresentTopics, topicMatcher } from "./topic-selection.js";
 
 /**
  * What all `PageReader` objects of a node share: the message store, the existing topics, and the limits on
@@ -35,7 +24,7 @@ export interface PageSource {
    * subscribers.
    */
   readonly budget: RecentBatches;
-  readonly selections: BoundedCaches<PageReader, CachedSelection>;
+  readonly selections: SelectionCache;
   /** A position that no message of a removed topic is above. */
   readonly endedAtMost: number;
   /** Whether another store read may start. It is false while too many are in flight. */
@@ -120,7 +109,7 @@ export class PageReader {
     };
     const short = this.#readShort(range);
     if (short !== null) return short;
-    const topics = this.#select((isBacklog ? this.#backlogFilters : null) ?? this.#filters);
+    const topics = this.#source.selections.select((isBacklog ? this.#backlogFilters : null) ?? this.#filters);
     if (topics === null) return "full";
     const query: ReadQuery = { topics, ...range };
     if ("ids" in query.topics && query.topics.ids.length === 0) {
@@ -153,24 +142,6 @@ export class PageReader {
   }
 
   /**
-   * Returns the topics that the filters match, for a store query. Returns `null` if the caller must retry
-   * later, because the sorted list of topic names needed for wildcards is still being built.
-   */
-  #select(filters: FilterSet): TopicSelection | null {
-    const { topics, selections } = this.#source;
-    const known = selections.get(this);
-    // Reuse the cached selection of matching topics if it is still valid. A predicate always is, but a list
-    // of topic ids is stale once a topic has been created.
-    if (known?.filters === filters && ("accepts" in known.topics || known.at === topics.arrivals))
-      return known.topics;
-    const selected = selectTopics(filters, topics);
-    if (selected === null) return null;
-    const bytes = "ids" in selected ? selected.ids.length * REFERENCE_BYTES : 0;
-    selections.set(this, { filters, topics: selected, at: topics.arrivals }, bytes);
-    return selected;
-  }
-
-  /**
    * Returns the last position at which a reader has missed a message because retention removed it, or 0 if it
    * missed none.
    *
@@ -179,8 +150,9 @@ export class PageReader {
    */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;
-    // Looking for removed topics takes time for every filter, so avoid repeating it for each version of a set.
-    if (this.#filters.isDerived && after >= this.#source.endedAtMost) return Math.min(ofPresent, through);
+    // Looking for removed topics takes time for every filter, so avoid it for a large set.
+    if (this.#filters.size >= LARGE_SET_MIN && after >= this.#source.endedAtMost)
+      return Math.min(ofPresent, through);
     if (this.#endedAt !== departures) {
       this.#endedThrough = directory.endedThrough(this.#filters);
       this.#endedAt = departures;

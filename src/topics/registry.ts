@@ -17,7 +17,8 @@ import type { PageStore, TopicSelection } from "../store/message-store.js";
 import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
 import { REFERENCE_BYTES } from "./fanout-memory.js";
 import { partsOf } from "./filter.js";
-import type { FilterSet } from "./filter-set.js";
+import { type FilterSet, LARGE_SET_MIN } from "./filter-set.js";
+import { IdleBrokers } from "./idle-brokers.js";
 import { LatestGroups } from "./latest-groups.js";
 import { LatestSubscription } from "./latest-subscription.js";
 import { type Fanout, LiveSubscription } from "./live-subscription.js";
@@ -77,6 +78,8 @@ export class TopicBrokers {
   readonly #fanout: Fanout;
   readonly #latest: LatestGroups;
   readonly #byKey = new Map<string, TopicBroker>();
+  readonly #idle: IdleBrokers;
+  /** The filters of the brokers in `#byKey` and `#idle`. */
   readonly #trie = new TopicTrie<TopicBroker>();
   /**
    * Maps a topic name to the subscriber queues whose filters match it. This cache saves searching the trie of
@@ -105,6 +108,7 @@ export class TopicBrokers {
       onTurnEnded: () => slices.clear(),
     });
     this.#catchUp = new SubscriberCatchUp({ ...common, topics: this.#topics }, this.#flusher);
+    this.#idle = new IdleBrokers(this.#flusher.shares.idleBytes, (broker) => this.#unroute(broker));
     this.#fanout = {
       flusher: this.#flusher,
       catchUp: this.#catchUp,
@@ -261,6 +265,12 @@ export class TopicBrokers {
     return selectTopics(filters, topics) ?? testedTopics(filters, topics.directory);
   }
 
+  /** Like `selection`, but caches that of a large set. It may lack a topic until `topicCreated` is called for it. */
+  cachedSelection(filters: FilterSet): TopicSelection {
+    const cached = filters.size >= LARGE_SET_MIN ? this.#catchUp.selections.select(filters) : null;
+    return cached ?? this.selection(filters);
+  }
+
   /**
    * Delivers all queued messages now, without the usual batching delay. Lagging subscribers also get their
    * next batches. If a delivery is already in progress, this only schedules another one.
@@ -339,7 +349,8 @@ export class TopicBrokers {
     if (this.#byTopic.size === CACHED_TOPICS_MAX || this.#byTopicBytes > this.#flusher.shares.cacheBytes)
       this.#clearMatches();
     const matched = this.#trie.match(name);
-    for (const broker of matched) if (broker.filters.excludes(name)) matched.delete(broker);
+    for (const broker of matched)
+      if (broker.members.size === 0 || broker.filters.excludes(name)) matched.delete(broker);
     if (matched.size !== this.#lastMatched.length || !this.#lastMatched.every((it) => matched.has(it))) {
       this.#lastMatched = matched.size === 0 ? NONE : [...matched];
       this.#byTopicBytes += matched.size * REFERENCE_BYTES;
@@ -355,8 +366,13 @@ export class TopicBrokers {
   }
 
   #add(filters: FilterSet): TopicBroker {
-    const broker = new TopicBroker(filters, this.#flusher);
+    const idle = this.#idle.take(filters);
+    const broker = idle ?? new TopicBroker(filters, this.#flusher);
     this.#byKey.set(filters.key, broker);
+    if (idle !== undefined) {
+      this.#clearMatches();
+      return idle;
+    }
     for (const { filter } of filters.filters) {
       this.#trie.add(filter, broker);
       this.#uncache(filter);
@@ -388,12 +404,15 @@ export class TopicBrokers {
 
   #remove(broker: TopicBroker): void {
     this.#byKey.delete(broker.filters.key);
+    broker.close();
+    if (this.#idle.offer(broker) || this.#byKey.size === 0) this.#clearMatches();
+  }
+
+  #unroute(broker: TopicBroker): void {
     for (const { filter } of broker.filters.filters) {
       this.#trie.remove(filter, broker);
       this.#uncache(filter);
     }
-    if (this.#byKey.size === 0) this.#clearMatches();
-    broker.close();
   }
 
   #uncache(filter: string): void {

@@ -34,7 +34,7 @@ export interface TopicDirectory {
  * the names examined for one filter, plus the topics already found, would exceed this number. The message
  * store then tests each topic that it encounters against the filters instead.
  */
-const LOOKS_MAX = 4_096;
+export const LOOKS_MAX = 4_096;
 /** A filter such as `dev/17/+` needs no index of levels if the sorted names answer it in this many steps. */
 const FEW_LOOKS = 256;
 
@@ -111,6 +111,8 @@ export function topicMatcher(
  * The number of topic names that are sorted before yielding to other work, which takes a few milliseconds.
  */
 const NAMES_PER_TURN = 4_000;
+/** At least this many of the newest topics are remembered for `createdSince`, and at most twice as many. */
+const CREATED_KEPT = 512;
 
 /**
  * Gives the delivery code access to the existing topics, and sorts their names on demand. It counts topic
@@ -120,6 +122,8 @@ export class PresentTopics {
   readonly directory: TopicDirectory;
   #arrivals = 0;
   #departures = 0;
+  /** The topics that were created last, oldest first. */
+  #created: TopicRef[] = [];
   /**
    * The sorted topic names, built incrementally when a subscriber first needs them. `#unordered` yields the
    * topics that are not added yet.
@@ -141,9 +145,16 @@ export class PresentTopics {
     return this.#departures;
   }
 
-  created({ name }: TopicRef): void {
+  created(topic: TopicRef): void {
     this.#arrivals += 1;
-    this.#order?.add(name);
+    this.#order?.add(topic.name);
+    if (this.#created.push(topic) === 2 * CREATED_KEPT) this.#created.splice(0, CREATED_KEPT);
+  }
+
+  /** Returns the topics that were created since `arrivals` was `at`, or `null` if not all are remembered. */
+  createdSince(at: number): readonly TopicRef[] | null {
+    const start = this.#created.length - (this.#arrivals - at);
+    return start < 0 ? null : this.#created.slice(start);
   }
 
   deleted({ name }: TopicRef): void {
@@ -155,6 +166,7 @@ export class PresentTopics {
   replaced(): void {
     this.#arrivals += 1;
     this.#departures += 1;
+    this.#created = [];
     this.#order = null;
     this.#unordered = null;
   }

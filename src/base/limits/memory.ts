@@ -262,6 +262,12 @@ export function extraBytesOf({ filters, parts, wildcards, characters }: FilterFo
   );
 }
 
+/** Estimates all the memory of topic filters that are kept while no connection accounts for them. */
+export function keptBytesOf(footprint: FilterFootprint): number {
+  const usualBytes = FILTER_COSTS.part + FILTER_COSTS.character * USUAL_FILTER_LENGTH;
+  return footprint.filters * usualBytes + extraBytesOf(footprint);
+}
+
 /**
  * Estimates the memory needed to remember a new subscription's topic filters while the matching retained
  * messages are sent. It is counted separately from the subscription, because the filters are kept until the

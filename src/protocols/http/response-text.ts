@@ -3,12 +3,15 @@
  * times the size of its data: JSON escapes a control character as six characters, and one wide character
  * doubles the whole string. Concatenation would also copy it several times.
  */
+import { isSmallJson } from "../../../common/json-size.js";
 
 /**
  * The length above which accumulated text is moved into a buffer. Shorter text stays a string, which is
  * faster to send.
  */
 const PIECE_LENGTH = 64 * 1024;
+/** Data of up to this length is serialized in one call, which is several times faster than by its parts. */
+const SMALL_JSON_LENGTH = 8 * 1024;
 
 /** The estimated ratio of a message's JSON to its payload. JSON escapes quotes, and binary payloads become base64. */
 export const JSON_GROWTH = 1.5;
@@ -48,11 +51,12 @@ export class ResponseText {
   }
 
   /**
-   * Appends plain data as JSON. The output equals that of `JSON.stringify`, but arrays are serialized one
-   * element at a time to avoid a large string.
+   * Appends plain data as JSON. The output equals that of `JSON.stringify`, but large arrays are serialized
+   * one element at a time to avoid a large string.
    */
   addJson(value: unknown): this {
-    if (!hasList(value)) return this.add(JSON.stringify(value) ?? "null");
+    if (isSmallJson(value, SMALL_JSON_LENGTH) || !hasList(value))
+      return this.add(JSON.stringify(value) ?? "null");
     let comma = "";
     if (Array.isArray(value)) {
       this.add("[");

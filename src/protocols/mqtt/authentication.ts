@@ -182,8 +182,7 @@ function replacesOwn(
 }
 
 function persistentSubscriptionCount(broker: NodeBroker, clientId: string): number {
-  const all = broker.state.sessions.byClientId(clientId)?.subscriptions ?? [];
-  return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
+  return broker.state.sessions.byClientId(clientId)?.activeCount ?? 0;
 }
 
 /**

@@ -23,7 +23,7 @@ export interface MessageReaderOptions {
   >;
   /** The shortcuts for time series. On an edge, they are those of its member. */
   readonly series?: SeriesStore;
-  readonly brokers: Pick<TopicBrokers, "selection">;
+  readonly brokers: Pick<TopicBrokers, "selection" | "cachedSelection">;
   readonly scheduler: Scheduler;
   /**
    * Returns whether the member has paused replication because its disk is full. See `DiskPressure.isPaused`.
@@ -259,7 +259,7 @@ export class MessageReader {
     const { store, brokers } = this.#options;
     return Math.max(
       this.#endedThrough(filters, after),
-      store.trimmedThrough(brokers.selection(filters), after, through, isBacklog),
+      store.trimmedThrough(brokers.cachedSelection(filters), after, through, isBacklog),
     );
   }
 
@@ -283,7 +283,9 @@ export class MessageReader {
    * the position of the newest missed message, or 0 if there is none.
    */
   #endedThrough({ filters, except }: Pick<FilterSet, "filters" | "except">, after: number): number {
-    const through = this.#options.replica.machine.pastThrough(
+    const { machine } = this.#options.replica;
+    if (after >= machine.pastTopics.positionMax) return 0;
+    const through = machine.pastThrough(
       filters.map(({ filter }) => filter),
       except,
     );

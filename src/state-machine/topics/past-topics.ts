@@ -41,6 +41,7 @@ export class PastTopics {
   #firstNumber = 0;
   #lastNumber = 0;
   #bytes = 0;
+  #positionMax = 0;
   readonly #changed = new Set<number>();
 
   /**
@@ -54,6 +55,14 @@ export class PastTopics {
   /** The highest message position of any removed topic whose name is no longer remembered. */
   get forgottenThrough(): number {
     return this.#forgotten.newestPosition;
+  }
+
+  /**
+   * A position that no remembered or forgotten topic is above. It only saves searches: a node that has restarted may
+   * have a lower one, so no replicated result may depend on it.
+   */
+  get positionMax(): number {
+    return Math.max(this.#positionMax, this.forgottenThrough);
   }
 
   /**
@@ -135,6 +144,7 @@ export class PastTopics {
   #set(number: number, past: PastTopic): void {
     if (this.#byNumber.size === 0) this.#firstNumber = number;
     this.#lastNumber = number;
+    this.#positionMax = Math.max(this.#positionMax, past.newestPosition);
     this.#byNumber.set(number, past);
     this.#numbers.set(past.name, number);
     this.#tree.add({ id: number, name: past.name });

@@ -2,6 +2,7 @@
 
 import { expect, it, vi } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
+import { Permissions } from "../../../src/base/access/permissions.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
@@ -64,6 +65,24 @@ it("a new grant adds topics to an open subscription, and a revocation removes th
     [1, 2, ["x", "y"]],
     [2, Infinity, ["y"]],
   ]);
+});
+
+it("a returning session's many subscriptions are checked again only if they or its permissions have changed", () => {
+  const driver = driverWith(user("a"), grant("a", "read", "x/#"), grant("a", "read", "y"));
+  const many = Array.from({ length: 100 }, (_, at) => ({ filter: `x/${at}` }));
+  driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "y" }, ...many));
+  const checksOfReturn = (): number => {
+    const narrow = vi.spyOn(Permissions.prototype, "narrow");
+    expect(driver.result(open("c", { identity }))).toMatchObject({ present: true });
+    const checks = narrow.mock.calls.length;
+    narrow.mockRestore();
+    return checks;
+  };
+  expect([checksOfReturn(), checksOfReturn()]).toEqual([101, 0]);
+  driver.apply(subscribe(1, 3, { filter: "x/more" }));
+  expect([checksOfReturn(), checksOfReturn()]).toEqual([102, 0]);
+  driver.apply(change(revoke("a", "read", "y")));
+  expect(driver.machine.sessions.byNumber(1)?.activeSubscription("y", "")?.within).toEqual([]);
 });
 
 it("an offline session whose user loses permission leaves its shared subscription, and its delayed will is dropped", () => {

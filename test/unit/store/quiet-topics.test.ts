@@ -79,3 +79,35 @@ describe("a segment's topic bitmap", () => {
     expect(marks.bytes).toBeLessThanOrEqual(2 * count);
   });
 });
+
+describe("100 quiet topics", () => {
+  const ids = Array.from({ length: 100 }, (_, at) => at + 1);
+  const others = (count: number): number[] => new Array(count).fill(101);
+
+  /** Stores each batch as a group, and returns what it costs to read the quiet topics from an open segment. */
+  async function costOf(batches: readonly number[][], segmentBytes: number) {
+    const disk = new SimulatedDisk();
+    const store = await opened(disk, EMPTY_MARK, { recentBytesMax: 0, segmentBytes });
+    const stream = new Stream();
+    for (const batch of batches) {
+      store.append(stream.batch(...batch));
+      await store.sync();
+    }
+    await store.read(query({ topics: { ids } }));
+    const { calls, readBytes } = disk;
+    expect(positions(await store.read(query({ topics: { ids } })))).toEqual(ids);
+    return { calls: disk.calls - calls, bytes: disk.readBytes - readBytes, segments: segmentsOf(disk).length };
+  }
+
+  test("are read without the later messages of other topics", async () => {
+    const alone = await costOf([ids], 2 ** 26);
+    expect(await costOf([ids, others(500), others(500)], 2 ** 26)).toEqual(alone);
+  });
+
+  test("share their reads of a sealed segment's index", async () => {
+    const later = Array.from({ length: 4 }, () => others(2_000));
+    const { calls, segments } = await costOf([[...ids, ...others(4_000)], ...later], 2 ** 18);
+    expect(segments).toBeGreaterThan(1);
+    expect(calls).toBeLessThan(10);
+  });
+});

@@ -257,3 +257,13 @@ it("a latest-value subscriber ends with the same values as an ordinary one, desp
   });
   await fc.assert(property, { numRuns: sample(200, 3_000) });
 });
+
+it("the stored latest values of 100 topics take one read, however far apart they are", async () => {
+  const bench = new Bench();
+  for (const name of cars(100)) bench.publish([name, ...new Array(100).fill("other")]);
+  bench.store.recentAbove = ALL;
+  const { sink } = latest(bench, { after: 0 });
+  await pass(bench, 500);
+  expect(sink.positions).toEqual(Array.from({ length: 100 }, (_, at) => 1 + 101 * at));
+  expect(bench.store.reads).toBe(1);
+});

@@ -44,11 +44,14 @@ function userPlan(rules: AccessRules, row: UserRow, withHashes: boolean): Plan {
   const stored = rules.user(name);
   const groups = sortedGroups(row.groups);
   const losesPassword = passwordHash === null && Boolean(stored?.password);
+  const storedGroups = stored?.groups ?? [];
+  const hasOtherGroups =
+    groups.length !== storedGroups.length || groups.some((group, at) => group !== storedGroups[at]);
   const fields = {
     ...(stored === undefined
       ? { password: newPassword(row, withHashes) }
       : losesPassword && { password: "" }),
-    ...(!isDeepStrictEqual(groups, stored?.groups ?? []) && { groups }),
+    ...(hasOtherGroups && { groups }),
     ...(blocked && !stored?.blocked && { blocked }),
   };
   const warnings = losesPassword ? freedNameWarnings(rules, name) : [];

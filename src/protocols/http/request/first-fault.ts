@@ -3,9 +3,13 @@
  * but an error response reports only the first.
  */
 import * as z from "zod";
+import { isSmallJson } from "../../../../common/json-size.js";
+
+/** An item of up to this length has too few values to need shortening itself. */
+const SMALL_ITEM_LENGTH = 1_024;
 
 /**
- * Shortens every array inside `value` to end at its first item that violates `schema`, so that validation
+ * Shortens the arrays inside `value` to end at its first item that violates `schema`, so that validation
  * produces few errors. Returns a copy, or `value` itself if all items are valid.
  */
 export function upToFirstFault(schema: z.core.$ZodType, value: unknown): unknown {
@@ -25,7 +29,7 @@ function partsOf(schema: z.core.$ZodType): readonly z.core.$ZodType[] {
 
 function ofList({ element }: z.ZodArray, list: readonly unknown[]): readonly unknown[] {
   for (const [at, item] of list.entries()) {
-    const cut = upToFirstFault(element, item);
+    const cut = isSmallJson(item, SMALL_ITEM_LENGTH) ? item : upToFirstFault(element, item);
     if (!z.safeParse(element, cut).success) return [...list.slice(0, at), cut];
   }
   return list;

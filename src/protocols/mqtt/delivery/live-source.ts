@@ -23,7 +23,7 @@ import { SourceProgress } from "./progress.js";
 import type { DeliveryOffer, Sender } from "./sender.js";
 import {
   boundaries,
-  filtersAbove,
+  currentFilters,
   NO_FILTERS,
   pendingRanges,
   rangeAbove,
@@ -274,8 +274,9 @@ export class LiveSource implements SubscriberSink, RangeSource {
     });
     this.#skippedThrough = removedThrough(subscriptions, sent);
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
-    this.#changedAt = boundaries(subscriptions, 0).at(-1) ?? 0;
-    this.#filters = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
+    const { filters, changedAt } = currentFilters(subscriptions, this.#options.session.number);
+    this.#changedAt = changedAt;
+    this.#filters = filters;
     const way = this.#filterSequenceFrom(state.through);
     if (way.filters.size > 0) this.#subscribe(way);
     return this.#progress;

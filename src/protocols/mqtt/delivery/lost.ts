@@ -1,8 +1,9 @@
 /** Counts the messages that retention removed before they were delivered to a session. */
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type Filter, FilterSet } from "../../../topics/filter-set.js";
+import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.js";
 import type { DeliveryOptions } from "./context.js";
+import { currentFilters } from "./subscription-ranges.js";
 
 /** Counts and logs the messages that retention removed before a connected client received them. */
 export function reportGap({ context, clientId }: DeliveryOptions, after: number, resumedAt: number): void {
@@ -23,13 +24,25 @@ export function lostMessages(
 ): number {
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
-  for (const [above, subscriptions] of [...byStart(session), ...startedReplays(session)]) {
+  const groups = mayHaveLost(messages, session) ? byStart(session) : [];
+  for (const [above, subscriptions] of [...groups, ...startedReplays(session)]) {
     const trimmedThrough = messages.trimmedThrough(new FilterSet(subscriptions), above, undefined, true);
     if (trimmedThrough <= above) continue;
     lostAbove = Math.min(lostAbove, above);
     lostThrough = Math.max(lostThrough, trimmedThrough);
   }
   return Math.max(0, lostThrough - lostAbove);
+}
+
+/**
+ * Returns false if retention has removed nothing from the topics of a session with many subscriptions. This check
+ * uses the set of filters that is kept between connections, whereas the estimate has to build its own.
+ */
+function mayHaveLost(messages: Pick<NodeBroker["messages"], "trimmedThrough">, session: Session): boolean {
+  const { subscriptions, activeCount, live, number } = session;
+  if (subscriptions.length < LARGE_SET_MIN || activeCount < subscriptions.length) return true;
+  const { filters } = currentFilters(subscriptions, number);
+  return messages.trimmedThrough(filters, live.through, undefined, true) > live.through;
 }
 
 /**

@@ -2,8 +2,12 @@
  * Works out which topic filters apply to each part of a persistent session's backlog. A subscription covers
  * only the messages published between its SUBSCRIBE and its UNSUBSCRIBE.
  */
+import { keptBytesOf } from "../../../base/limits/limits.js";
+import { givenBounds } from "../../../base/runtime/given-memory.js";
 import type { SessionSubscription } from "../../../state-machine/sessions/session-view.js";
-import { type Filter, FilterSet } from "../../../topics/filter-set.js";
+import { BoundedCaches } from "../../../topics/bounded-caches.js";
+import { fanoutShares } from "../../../topics/fanout-memory.js";
+import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.js";
 import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js";
 
 /**
@@ -83,6 +87,31 @@ export function filtersAbove(
 ): FilterSet {
   const inForce = subscriptions.filter((it) => isInForce(it, position));
   return inForce.length === 0 ? NO_FILTERS : new FilterSet(inForce, session);
+}
+
+/** A session's filters, which apply to the messages after the position `changedAt`. */
+interface CurrentFilters {
+  readonly filters: FilterSet;
+  readonly changedAt: number;
+}
+
+/**
+ * Caches the results of `currentFilters` by the list of subscriptions, which the session replaces at every change.
+ * It is created on first use, when the node's memory is known.
+ */
+let cachedFilters: BoundedCaches<readonly SubscriptionRange[], CurrentFilters> | undefined;
+
+/** Returns the filters after a session's last change. A large set is kept for the client's next connection. */
+export function currentFilters(subscriptions: readonly SubscriptionRange[], session: number): CurrentFilters {
+  cachedFilters ??= new BoundedCaches(fanoutShares(givenBounds().fanoutBytes).idleBytes);
+  const known = cachedFilters.get(subscriptions);
+  if (known !== undefined) return known;
+  const changedAt = boundaries(subscriptions, 0).at(-1) ?? 0;
+  const filters = filtersAbove(subscriptions, changedAt, session);
+  const current = { filters, changedAt };
+  if (filters.size >= LARGE_SET_MIN)
+    cachedFilters.set(subscriptions, current, keptBytesOf(filters.footprint));
+  return current;
 }
 
 /** Returns the subscription that covers the message at `position + 1`, among those to one filter. */

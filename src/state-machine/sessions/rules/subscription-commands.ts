@@ -77,13 +77,36 @@ export function applyUnsubscribe(
 }
 
 /**
+ * For each client's permissions, the long lists of subscriptions that are known to fit them. A session replaces
+ * its list at every change, and new access rules create new permissions, so no entry becomes wrong.
+ */
+const fittingLists = new WeakMap<Permissions, WeakSet<readonly StoredSubscription[]>>();
+const REMEMBERED_LIST_MIN = 32;
+
+/** Returns the active subscriptions that have to be adjusted to `permissions`. */
+function unfitSubscriptions(
+  state: State,
+  session: SessionState,
+  permissions: Permissions,
+): StoredSubscription[] {
+  const { subscriptions } = session;
+  const isKnown = fittingLists.get(permissions)?.has(subscriptions) === true;
+  // A shared subscription also depends on its group, so it is always checked.
+  const doubtful = isKnown ? subscriptions.filter(({ share }) => share !== "") : subscriptions;
+  const unfit = doubtful.filter((it) => it.stands && !fits(state, session, it, permissions));
+  if (unfit.length === 0 && subscriptions.length >= REMEMBERED_LIST_MIN)
+    fittingLists.set(permissions, (fittingLists.get(permissions) ?? new WeakSet()).add(subscriptions));
+  return unfit;
+}
+
+/**
  * Adjusts a session's subscriptions so that, for new messages, they match only the topics that the client may
  * read now. Returns whether any subscription lost access to a topic.
  */
 export function restrictToPermissions(state: State, session: SessionState): boolean {
   if (session.subscriptionCount + session.membershipCount === 0) return false;
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
-  const unfit = session.subscriptions.filter((it) => it.stands && !fits(state, session, it, permissions));
+  const unfit = unfitSubscriptions(state, session, permissions);
   const hadShare =
     state.clusterVersion < STORED_GROUPS_SINCE &&
     state.shares.takeBack(session, (filter) => permissions.mayRead(filter));

@@ -50,7 +50,7 @@ interface TopicQueries {
    * Topics are removed automatically when they become empty, and only the recent ones are remembered by name.
    * None of the older ones had a message after the stream position `forgottenThrough`.
    */
-  readonly pastTopics: Pick<State["pastTopics"], "forgottenThrough" | "forgottenThroughOf">;
+  readonly pastTopics: Pick<State["pastTopics"], "forgottenThrough" | "forgottenThroughOf" | "positionMax">;
   /** Returns a topic's retained message, or `undefined` if there is none or it has expired at `nowMs`. */
   retainedOf(topic: string, nowMs: number): StoredMessage | undefined;
   /** Returns whether a publish to the topic with this idempotency key would be a duplicate. */

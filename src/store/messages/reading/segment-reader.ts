@@ -7,7 +7,6 @@ import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "../format/block.js";
 import { diskError } from "../format/segment-format.js";
-import type { SegmentIndex } from "../format/segment-index.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "../memory/recent-messages.js";
 import type { TopicTable } from "../memory/topic-table.js";
 import {
@@ -18,7 +17,8 @@ import {
 } from "../segments/segment-catalog.js";
 import { type BlockFile, openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
 import type { CompressedScan } from "./compressed-scan.js";
-import { NOTHING_VISIBLE, type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
+import { pick, topicsByIndex } from "./index-lookup.js";
+import { type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
 
 /**
  * The limit on the bytes fetched per disk read when a segment file is scanned sequentially. Messages that
@@ -130,12 +130,13 @@ export class SegmentReader {
   }
 
   async #takeDisk(reading: PageReadState, after: number, through: number): Promise<number> {
+    const end = Math.min(through, newestPosition(reading));
     let next = after;
     while (next < through && !reading.page.full) {
       const segment = this.#catalog.firstAbove(next);
-      if (segment === null || segment.basePosition >= through) return through;
+      if (next >= end || segment === null || segment.basePosition >= end) return through;
       const from = Math.max(next, segment.basePosition);
-      const limit = Math.min(through, segment.lastPosition);
+      const limit = Math.min(end, segment.lastPosition);
       if (!mayHave(segment, reading)) {
         next = limit;
         continue;
@@ -290,6 +291,12 @@ export class SegmentReader {
   }
 }
 
+/** Returns a position after which the reader's topics have no message. */
+function newestPosition({ waiting }: PageReadState): number {
+  if (waiting === null) return Number.POSITIVE_INFINITY;
+  return waiting.reduce((newest, { lastPosition }) => Math.max(newest, lastPosition), 0);
+}
+
 /**
  * Returns whether the segment may contain any of the reader's topics, based on their position ranges and the
  * segment's topic bitmap.
@@ -302,155 +309,4 @@ function mayHave(segment: Segment, { waiting }: PageReadState): boolean {
       firstPosition <= segment.lastPosition &&
       segment.marks.mayHave(ref.id),
   );
-}
-
-/*
- * The functions below decide how to read a segment: by scanning it, or by looking up topics in its index. In
- * the second case they also select the blocks to fetch.
- */
-
-/**
- * A wildcard read uses a segment's index, instead of scanning the segment, if at most `TOPICS_BY_INDEX_MAX`
- * topics match. A segment with more than `TOPICS_TRIED_MAX` topics is scanned without counting the matches.
- */
-const TOPICS_BY_INDEX_MAX = 16;
-const TOPICS_TRIED_MAX = 2_048;
-/**
- * The estimated cost of fetching one block through a segment's index, as the number of messages that a
- * sequential scan covers in the same time. Used to choose between the two ways of reading.
- */
-const OTHERS_PER_READ = 64;
-/**
- * The estimated cost of fetching one block through a segment's index, as the number of bytes that a
- * sequential scan covers in the same time. Used to choose between the two ways of reading when messages are
- * large.
- */
-const BYTES_PER_READ = 16 * 1024;
-/**
- * Looking up one topic in a compressed segment takes about as long as scanning this many messages
- * sequentially. A lookup is slow because it decompresses parts of both the index and the segment, and is
- * repeated for every page of results.
- */
-const OTHERS_PER_COMPRESSED_TOPIC = 512;
-
-/**
- * Decides how to read the queried topics from a segment. Returns their ids if each should be looked up in the
- * segment's index, or `null` if scanning all messages is faster.
- */
-function topicsByIndex(
-  { waiting, page, visibleAbove: visible }: PageReadState,
-  segment: Segment,
-  index: SegmentIndex,
-  after: number,
-  through: number,
-): readonly number[] | null {
-  const ids: number[] = [];
-  if (waiting === null) {
-    if (index.topicCount > TOPICS_TRIED_MAX) return null;
-    for (const id of index.topicIds()) {
-      if (visible(id) === NOTHING_VISIBLE || (index.summary(id)?.lastPosition ?? 0) <= after) continue;
-      if (ids.push(id) > TOPICS_BY_INDEX_MAX && !hasLargeBlocks(segment, index)) return null;
-    }
-    return ids.length <= TOPICS_BY_INDEX_MAX || savesBytes(segment, index, ids, page) ? ids : null;
-  }
-  let reads = 0;
-  for (const { ref } of waiting) {
-    const summary = index.summary(ref.id);
-    if (summary === undefined || summary.lastPosition <= after || summary.firstPosition > through) continue;
-    ids.push(ref.id);
-    reads += 1 + summary.messages;
-  }
-  const lookups = index.isCompressed ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
-  const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_COMPRESSED_TOPIC);
-  const isCheaper = cost < scannedPositions(segment, index, after, through);
-  return ids.length <= TOPICS_BY_INDEX_MAX || isCheaper || savesBytes(segment, index, ids, page) ? ids : null;
-}
-
-/**
- * Returns the number of positions that a scan of a range reads. It reads whole groups, and a burst's group is far larger
- * than a short range. The groups of a compressed segment are cached instead.
- */
-function scannedPositions(segment: Segment, index: SegmentIndex, after: number, through: number): number {
-  const [first, end] = [index.groupAt(after + 1), index.groupAt(through) + 1];
-  if (index.isCompressed || first >= index.groupCount) return through - after;
-  return (
-    (end < index.groupCount ? index.groupFirst(end) : segment.lastPosition + 1) - index.groupFirst(first)
-  );
-}
-
-function hasLargeBlocks({ bytes }: Segment, { blockCount }: SegmentIndex): boolean {
-  return bytes > blockCount * BYTES_PER_READ;
-}
-
-/**
- * Returns whether looking up the topics `ids` in the segment's index is cheaper than scanning the file. It
- * compares the cost of the lookups with the bytes of other topics that they avoid reading. This only pays off
- * in a segment with large messages.
- */
-function savesBytes(
-  segment: Segment,
-  index: SegmentIndex,
-  ids: readonly number[],
-  page: PageReadState["page"],
-): boolean {
-  if (!hasLargeBlocks(segment, index)) return false;
-  let messages = 0;
-  let bytes = 0;
-  for (const id of ids) {
-    const summary = index.summary(id);
-    messages += summary?.messages ?? 0;
-    bytes += summary?.bytes ?? 0;
-  }
-  const pages = Math.ceil(Math.max(messages / page.messagesLeft, bytes / page.bytesLeft));
-  const reads = Math.min(messages, index.blockCount) + ids.length * pages;
-  return reads * BYTES_PER_READ < segment.bytes - bytes;
-}
-
-/**
- * Selects the stored blocks to read for one page of messages from the topics `ids`, sorted by file offset.
- *
- * The caller asks for the positions above `after` and up to `through`, which may be more than a page holds.
- * The blocks are complete only up to the returned position `horizon`. That always includes the first
- * requested message, if there is one.
- */
-async function pick(
-  reading: PageReadState,
-  index: SegmentIndex,
-  ids: readonly number[],
-  after: number,
-  through: number,
-): Promise<{ readonly blocks: BlockEntry[]; readonly horizon: number }> {
-  const { messagesLeft, bytesLeft } = reading.page;
-  let horizon = through;
-  const found: BlockEntry[] = [];
-  for (const id of ids) {
-    const list = await index.blocks(id, Math.max(after, reading.visibleAbove(id)), messagesLeft);
-    let messages = 0;
-    for (const block of list) {
-      messages += block.messages;
-      found.push(block);
-    }
-    if (messages >= messagesLeft) horizon = Math.min(horizon, list.at(-1)?.lastPosition ?? horizon);
-  }
-  if (ids.length > 1) found.sort((a, b) => a.firstPosition - b.firstPosition);
-  let messages = 0;
-  let bytes = 0;
-  let count = 0;
-  for (const block of found) {
-    if (block.firstPosition > horizon) break;
-    if (messages >= messagesLeft || bytes >= bytesLeft) {
-      horizon = Math.min(horizon, block.firstPosition - 1);
-      break;
-    }
-    count += 1;
-    // Do not count this block when estimating whether enough blocks are selected to fill the page. It starts
-    // at or before the reader's cursor `after`, so it may contribute only a few new messages.
-    if (block.firstPosition <= after) continue;
-    messages += block.messages;
-    // Count the block's full size against the page's byte limit. The limit includes message properties, which
-    // `block.bytes` omits.
-    bytes += block.compressed?.recordBytes ?? block.length;
-  }
-  const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
-  return { blocks, horizon };
 }

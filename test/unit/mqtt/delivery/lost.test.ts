@@ -1,5 +1,5 @@
 /** Tests how many messages are reported as lost when a session resumes. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
 import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
 import { lostMessages } from "../../../../src/protocols/mqtt/delivery/lost.js";
@@ -48,4 +48,17 @@ test("shared and QoS 0 subscriptions are excluded from the count of lost message
 
 test("createDeliveryContext and MqttDelivery are exported", () => {
   expect([typeof createDeliveryContext, typeof MqttDelivery]).toEqual(["function", "function"]);
+});
+
+test("a session with many subscriptions is checked with the same filter set until they change", () => {
+  const subscriptions = Array.from({ length: 40 }, (_, at) => standing(`a/${at}`, 1, { since: 7 }));
+  const sessionWith = (list: typeof subscriptions) =>
+    keptSession({ subscriptions: list.map((it) => ({ ...it, end: 0 })) });
+  const trimmedThrough = vi.fn((_filters: object) => 0);
+  const session = sessionWith(subscriptions);
+  for (const one of [session, session, sessionWith(subscriptions.slice(1))])
+    expect(lostMessages({ trimmedThrough }, one)).toBe(0);
+  const [first, again, changed, ...others] = trimmedThrough.mock.calls.map(([filters]) => filters);
+  expect([again === first, changed === first, others]).toEqual([true, false, []]);
+  expect(lostMessages({ trimmedThrough: () => 9 }, session)).toBe(2);
 });
