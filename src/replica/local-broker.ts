@@ -41,7 +41,7 @@ import type { Submitter } from "./submitting/submitter.js";
 export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;
   readonly store: MessageReaderOptions["store"] & TopicReaderOptions["store"];
-  readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
+  readonly brokers: Pick<TopicBrokers, "subscribe" | "selection" | "cachedSelection">;
   readonly submitter: Pick<Submitter, "submit"> & Pick<NodeBroker, "writes">;
   readonly admission: AdmissionControl;
   readonly memory: NodeBroker["memory"];

@@ -96,7 +96,11 @@ describe("100 quiet topics", () => {
     await store.read(query({ topics: { ids } }));
     const { calls, readBytes } = disk;
     expect(positions(await store.read(query({ topics: { ids } })))).toEqual(ids);
-    return { calls: disk.calls - calls, bytes: disk.readBytes - readBytes, segments: segmentsOf(disk).length };
+    return {
+      calls: disk.calls - calls,
+      bytes: disk.readBytes - readBytes,
+      segments: segmentsOf(disk).length,
+    };
   }
 
   test("are read without the later messages of other topics", async () => {
@@ -105,8 +109,8 @@ describe("100 quiet topics", () => {
   });
 
   test("share their reads of a sealed segment's index", async () => {
-    const later = Array.from({ length: 4 }, () => others(2_000));
-    const { calls, segments } = await costOf([[...ids, ...others(4_000)], ...later], 2 ** 18);
+    const later = Array.from({ length: 6 }, () => others(2_000));
+    const { calls, segments } = await costOf([[...ids, ...others(4_000)], ...later], 2 ** 17);
     expect(segments).toBeGreaterThan(1);
     expect(calls).toBeLessThan(10);
   });
