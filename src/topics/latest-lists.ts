@@ -3,10 +3,13 @@
  * until others have ended. So that slow clients cannot keep them waiting, those clients' rounds are cut short.
  */
 import type { Cancel, Clock } from "../base/runtime/clock.js";
+import { LatestMessages } from "./latest-messages.js";
 import type { Steps } from "./latest-search.js";
 
 /** How long a slow client may keep its list while other rounds wait. */
 const HOLD_MS = 1_000;
+/** The fraction of the memory that the messages which rounds share may take. */
+const MESSAGES_RATIO = 1 / 2;
 
 export interface ListUser {
   /** Tries again to begin the round that waited for memory. */
@@ -18,6 +21,8 @@ export interface ListUser {
 export class LatestLists {
   /** The search of many topics that is in progress. */
   search: Steps<void> | null = null;
+  /** The stored messages that the current large rounds have read. They are dropped when the last of those ends. */
+  readonly messages: LatestMessages;
   readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #users: () => Iterable<ListUser>;
@@ -29,14 +34,20 @@ export class LatestLists {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
     this.#users = users;
+    this.messages = new LatestMessages(MESSAGES_RATIO * bytesMax);
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#bytes + this.messages.bytes;
   }
 
   get isFull(): boolean {
-    return this.#bytes >= this.#bytesMax;
+    return this.bytes >= this.#bytesMax;
+  }
+
+  /** Returns whether a round whose list has `ownBytes` is large, and another large round is in progress. */
+  hasOthersBeside(ownBytes: number): boolean {
+    return ownBytes > 0 && this.#bytes > ownBytes;
   }
 
   add(bytes: number): void {
@@ -45,6 +56,7 @@ export class LatestLists {
 
   free(bytes: number): void {
     this.#bytes -= bytes;
+    if (this.#bytes === 0) this.messages.clear();
     if (this.isFull || this.#waiting.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
     for (const user of this.#waiting) user.retryRound(nowMs);

@@ -153,14 +153,38 @@ export class LatestRound {
     for (const query of this.#queries(after, limits.catchUpPageBytesMax)) {
       const page = store.readRecent(query);
       if (page === null && draft.through === after) {
+        if (this.#addShared(draft)) break;
         if (!canRead) return "full";
-        const reading = this.#readStored(draft).finally(() => this.#reads.delete(after));
+        const reading = this.#readStored(draft)
+          .then((read) => this.#share(read))
+          .finally(() => this.#reads.delete(after));
         this.#reads.set(after, reading);
         return reading;
       }
       if (page === null || !this.#add(draft, query, page)) break;
     }
     return this.#finish(draft);
+  }
+
+  /** Fills an empty page with the next messages, as far as another round has read them. Returns whether it has any. */
+  #addShared(draft: Draft): boolean {
+    const { lists, source } = this.#options;
+    const { catchUpPageMessagesMax: messagesMax, catchUpPageBytesMax: bytesMax } = source.limits;
+    const first = this.#indexAbove(draft.after);
+    for (let index = first; index < first + messagesMax && draft.bytes < bytesMax; index += 1) {
+      const message = lists.messages.at(this.#positionAt(index));
+      if (message === undefined) break;
+      draft.through = message.position;
+      this.#addMessage(draft, message.topic.id, message);
+    }
+    return draft.through > draft.after;
+  }
+
+  #share(page: CatchUpPage): CatchUpPage {
+    const { lists } = this.#options;
+    if (this.#subscribers > 0 && lists.hasOthersBeside(this.#listBytes))
+      for (const message of page.batch.messages) lists.messages.add(message);
+    return page;
   }
 
   /** Reads a page from disk or, on an edge, from a member. */

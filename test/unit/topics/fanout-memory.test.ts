@@ -86,3 +86,21 @@ it("when many subscribers replay from disk, reads stay only a few pages ahead of
   expect(served).toBe(readers.length);
   expect(aheadMax).toBeLessThan(40);
 });
+
+it("latest-value subscribers with different filters read the stored values once for all, and then free them", async () => {
+  const readsOf = async (count: number) => {
+    const bench = new Bench({ catchUpPageMessagesMax: 50 });
+    bench.publish(CARS);
+    bench.store.recentAbove = Number.POSITIVE_INFINITY;
+    const readers = maps(bench, count, { latestMs: 1_000, after: 0 });
+    for (let step = 0; step < 100; step += 1) {
+      pass(bench, 10);
+      await bench.settle();
+    }
+    for (const { sink } of readers) expect(sink.positions).toEqual(POSITIONS);
+    expect(bench.brokers.notedBytes).toBe(0);
+    return bench.store.reads;
+  };
+  // The rounds that ask for a page while its first read is in flight still read it themselves.
+  expect(await readsOf(400)).toBeLessThan(1.5 * (await readsOf(40)));
+});
