@@ -41,6 +41,7 @@ export class Sessions {
   /** The number of entries in the lists of dropped messages of all sessions. */
   #drops = 0;
   #memoryBytes = 0;
+  readonly #watchers: ((session: SessionState) => void)[] = [];
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
 
@@ -101,6 +102,14 @@ export class Sessions {
     return this.#byUser.of(users);
   }
 
+  /**
+   * Calls `watcher` whenever a session connects, disconnects or ends, or changes while it is offline. A change
+   * of the owner or of the list of subscriptions is announced before it is made. The watcher must change nothing.
+   */
+  watch(watcher: (session: SessionState) => void): void {
+    this.#watchers.push(watcher);
+  }
+
   /** Yields all sessions in order of session number. */
   *all(): Iterable<SessionState> {
     for (const session of this.#ordered) if (!session.isOver) yield session;
@@ -143,11 +152,13 @@ export class Sessions {
     this.#byNumber.delete(session.number);
     this.#byClientId.delete(session.clientId);
     this.#byUser.delete(session);
+    for (const watcher of this.#watchers) watcher(session);
     if ((session.marks & IS_STORED) !== 0) this.#ended.push(session);
     if (this.#ordered.length > 1.25 * this.#byNumber.size + 64) this.#ordered = [...this.all()];
   }
 
   setOwner(session: SessionState, owner: SessionState["owner"]): void {
+    this.#announce(session);
     this.#connected += Number(owner !== null) - Number(session.owner !== null);
     this.#countAway(session, -1);
     session.owner = owner;
@@ -179,6 +190,7 @@ export class Sessions {
 
   /** Completes a change to a session's `subscriptionTable`, which had `sizeBefore` subscriptions. */
   setSubscriptions(session: SessionState, table: SubscriptionTable, sizeBefore: number): void {
+    if (session.owner === null) this.#announce(session);
     this.#memoryBytes += table.bytes - session.subscriptionsBytes;
     this.#charge(session, -1, sizeBefore);
     session.takeSubscriptions(table);
@@ -227,6 +239,7 @@ export class Sessions {
    * both.
    */
   touch(session: SessionState, what: number): void {
+    if (session.owner === null) this.#announce(session);
     if ((session.marks & (CHANGED_SESSION | CHANGED_PROGRESS)) === 0) this.#changed.push(session);
     session.marks |= what;
   }
@@ -271,6 +284,10 @@ export class Sessions {
     this.#subscriptions += session.activeCount;
     this.#willBytes += willBytesOf(session.will);
     this.#due.changed(session);
+  }
+
+  #announce(session: SessionState): void {
+    if (!session.isOver) for (const watcher of this.#watchers) watcher(session);
   }
 
   #add(session: SessionState): void {

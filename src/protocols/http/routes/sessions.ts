@@ -3,6 +3,7 @@
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../base/errors.js";
+import { RANKED_PER_CHECK } from "../../../services/overview/base/top-n.js";
 import {
   filterAsSent,
   inFlightOf,
@@ -120,7 +121,8 @@ async function pageByLag(
   const { rows, next } = await rankings.sessions.page(query, async (visit) => {
     const all = await monitoring.overview.lags.ofAllSessions();
     const sessions = broker.state.sessions.page(0, Number.POSITIVE_INFINITY);
-    await systemScheduler.each(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
+    const measure = ({ clientId }: Session): void => visit(clientId, all.get(clientId)?.lag ?? 0);
+    await systemScheduler.each(sessions, measure, RANKED_PER_CHECK);
   });
   return { rows: rows.flatMap((clientId) => broker.state.sessions.byClientId(clientId) ?? []), next };
 }

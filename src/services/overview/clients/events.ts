@@ -2,6 +2,7 @@
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ClientReason } from "../../../state-machine/sessions/commands.js";
 import type { ClientName } from "../base/report.js";
+import { isRefusalEvent } from "./advice.js";
 import type { OversizedMessages, RecordedClientEvent } from "./shapes.js";
 import { Takeovers } from "./takeovers.js";
 
@@ -18,12 +19,15 @@ export interface ClientHistory extends Pick<ClientName, "id" | "edge"> {
   readonly named: boolean;
   /** The client's events, newest first. */
   readonly events: readonly RecordedClientEvent[];
+  /** Whether any of the events is a refusal. It saves a search from reading the events of every client. */
+  readonly wasRefused: boolean;
   /** The messages that exceeded the client's Maximum Packet Size, newest first. */
   readonly oversized?: readonly OversizedMessages[];
 }
 
 interface StoredHistory extends ClientHistory {
   events: RecordedClientEvent[];
+  wasRefused: boolean;
   oversized?: readonly OversizedMessages[];
   /**
    * The group that this client belongs to when the event cache is full. The groups that use the most memory
@@ -194,6 +198,7 @@ export class ClientEvents {
       edge: "mqtt",
       named: true,
       events: [],
+      wasRefused: false,
       source: "",
       bytes: 0,
     };
@@ -229,7 +234,15 @@ export class ClientEvents {
     const key = joined(edge, id);
     const admitted = this.#admitted.take(key);
     const history = admitted ??
-      this.#unauthenticated.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
+      this.#unauthenticated.take(key) ?? {
+        id,
+        edge,
+        named,
+        events: [],
+        wasRefused: false,
+        source: "",
+        bytes: 0,
+      };
     const isAdmitted = named && happening.kind !== "connect_refused";
     // Label the client's event history with where the client connected from (`source`). When the cache is
     // full, the source that uses the most memory loses histories first.
@@ -239,6 +252,7 @@ export class ClientEvents {
     if (isAdmitted) history.source = joined(edge, host, user);
     else if (admitted === undefined) history.source = joined(host, happening.cause ?? happening.code ?? "");
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);
+    history.wasRefused ||= isRefusalEvent(happening);
     history.bytes = historyBytesOf(history);
     (isAdmitted || admitted !== undefined ? this.#admitted : this.#unauthenticated).put(key, history);
   }

@@ -11,7 +11,6 @@ import {
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { addedRates, type ClientName, clientKey } from "../base/report.js";
-import { throttled } from "../base/throttled.js";
 import { RANKED_PER_CHECK, TopN } from "../base/top-n.js";
 import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
 import { adviceOn } from "./advice.js";
@@ -20,6 +19,7 @@ import { isConnectionEvent, withoutPort } from "./events.js";
 import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.js";
 import type { ClientMessages, MessageQuestion } from "./messages.js";
 import {
+  compareIds,
   hasText,
   isInState,
   OwnClients,
@@ -70,10 +70,9 @@ export class ClientFinder {
   readonly #client: NodeQuery<Name, NodeClient>;
   readonly #subscriptions: NodeQuery<string, SubscriptionOptions[]>;
   readonly #cleanSessions: NodeQuery<CleanSessionSearch, string[]>;
-  readonly #awayLags: () => Promise<LagTable>;
 
   constructor(sources: FinderSources) {
-    const { clock, lags, links } = sources;
+    const { links } = sources;
     const own = new OwnClients({ ...sources, nodeId: links.self });
     this.#sources = sources;
     this.#search = new NodeQuery(links, questions.search, (search) => own.search(search));
@@ -83,7 +82,6 @@ export class ClientFinder {
     this.#cleanSessions = new NodeQuery(links, questions.cleanSessions, (search) =>
       own.cleanSessions(search),
     );
-    this.#awayLags = throttled(clock, () => lags.ofOfflineSessions());
   }
 
   async search(asked: Omit<ClientSearch, "recentSince">, mayRead: MayRead): Promise<ClientList> {
@@ -93,7 +91,7 @@ export class ClientFinder {
     const search = { ...asked, text: asked.text.toLowerCase(), limit: limit + 1, recentSince };
     const [first, lags, shared] = await Promise.all([
       this.#search.atAll(search),
-      this.#awayLags(),
+      this.#sources.lags.ofOfflineSessions(),
       sharedIds.find(),
     ]);
     const sessions = await this.#sessionRows(search, lags, first.unanswered);
@@ -273,13 +271,14 @@ export class ClientFinder {
     lags: LagTable,
     unanswered: readonly string[],
   ): Promise<NodeRow[]> {
-    const { meters, sessions, dateOf } = this.#sources;
+    const { meters, sessions, sessionOf, dateOf } = this.#sources;
     const rates = meters.rates(null);
     const top = new TopN<NodeRow>(search.limit, orderOf(search));
-    const offer = (session: Session): void => {
+    /** Returns whether the session matches the search. */
+    const offer = (session: Session): boolean => {
       const { clientId, identity, owner, sinceMs } = session;
-      if (owner !== null && !unanswered.includes(owner.node)) return;
-      if (!hasText(search.text, clientId, identity.user)) return;
+      if (owner !== null && !unanswered.includes(owner.node)) return false;
+      if (!hasText(search.text, clientId, identity.user)) return false;
       const row: NodeRow = {
         id: clientId,
         edge: "mqtt",
@@ -295,9 +294,21 @@ export class ClientFinder {
         hasSession: true,
         event: null,
       };
-      if (isInState(search, row)) top.offer(row);
+      if (!isInState(search, row)) return false;
+      top.offer(row);
+      return true;
     };
-    await systemScheduler.each(sessions(), offer, RANKED_PER_CHECK);
+    const offerWithLag = (id: string): void => {
+      const session = sessionOf(id);
+      if (session !== undefined) offer(session);
+    };
+    const offerWithoutLag = (session: Session): boolean => !lags.has(session.clientId) && offer(session);
+    // Offline sessions without lag differ only in their ids, so only the first of them need a row.
+    const first = new TopN<Session>(search.limit, (one, other) => compareIds(one.clientId, other.clientId));
+    const sift = (session: Session): unknown =>
+      session.owner === null ? first.offer(session, offerWithoutLag) : offerWithoutLag(session);
+    await systemScheduler.each(lags.keys(), offerWithLag, RANKED_PER_CHECK);
+    await systemScheduler.each(sessions(), sift, RANKED_PER_CHECK);
     return top.sorted();
   }
 }

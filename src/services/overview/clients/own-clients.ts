@@ -64,13 +64,20 @@ export function isInState({ state }: ClientSearch, row: Ranked): boolean {
   return state === undefined || (state === "refused" ? isRefusalEvent(row.event) : state === row.state);
 }
 
+function byId(one: Pick<Ranked, "id">, other: Pick<Ranked, "id">): number {
+  return compareIds(one.id, other.id);
+}
+
+export function compareIds(one: string, other: string): number {
+  return one > other ? 1 : -Number(one < other);
+}
+
 /**
  * Returns the comparator that sorts clients by the field `sort`. Among clients with equal values, those
  * rejected since `recentSince` come first, then connected clients, then offline sessions. Each of these
  * groups is sorted by id. All remaining clients come last, newest first.
  */
 export function orderOf({ sort, recentSince }: ClientSearch): (one: Ranked, other: Ranked) => number {
-  const byId = (one: Ranked, other: Ranked): number => Number(one.id > other.id) - Number(one.id < other.id);
   if (sort === "id") return byId;
   const figure = (row: Ranked): number => (sort === "lag" ? row.lag : row.rates[sort]);
   const group = ({ state, event }: Ranked): number => {
@@ -107,7 +114,7 @@ export class OwnClients {
       // Compute only the fields needed to filter and sort this client. Its full search result (`row`) is
       // expensive, because it sorts the client's subscriptions, so it is built only if the client is
       // selected.
-      const event = history?.events.some(isRefusalEvent)
+      const event = history?.wasRefused
         ? mostRelevantEvent(history.events, client.view().connectedAtMs)
         : null;
       const lag = table.get(clientKey(client))?.lag ?? 0;
@@ -116,19 +123,25 @@ export class OwnClients {
       const ranked = { id, state: "connected", since: 0, rates, lag, event, row } as const;
       if (isInState(search, ranked)) top.offer(ranked);
     };
-    const offerHistory = (history: ClientHistory): void => {
-      if (connected.has(history) || !(hasText(text, history.id) || isInHistory(text, history))) return;
+    /** Returns whether the client matches the search, and is an offline session. */
+    const offerHistory = (history: ClientHistory): boolean => {
+      if (connected.has(history) || !(hasText(text, history.id) || isInHistory(text, history))) return false;
       const row = this.#absentRow(history);
-      if (row === null || !isInState(search, row)) return;
+      if (row === null || !isInState(search, row)) return false;
       const { id, state, since, rates, lag, event } = row;
       top.offer({ id, state, since, rates, lag, event, row: () => row });
+      return state === "away";
     };
+    // Once offline sessions fill the page, a client with a later id gets on it only through a refusal.
+    const away = new TopN<ClientHistory>(search.limit, byId);
+    const sift = (history: ClientHistory): unknown =>
+      history.wasRefused ? offerHistory(history) : away.offer(history, offerHistory);
     // List the connected clients and the event histories at the same moment. A client that connected between
     // the two reads would have a history but no connection, and be shown as disconnected.
     const clients = this.#connected();
     const histories = events.all();
     await systemScheduler.each(clients, offerClient, RANKED_PER_CHECK);
-    await systemScheduler.each(histories, offerHistory, RANKED_PER_CHECK);
+    await systemScheduler.each(histories, sift, RANKED_PER_CHECK);
     return top.sorted().map(({ row }) => row());
   }
 
@@ -180,7 +193,7 @@ export class OwnClients {
   /** Returns the first ids of this process's clean sessions that have a non-shared subscription to a topic. */
   async cleanSessions({ topic, limit }: CleanSessionSearch): Promise<string[]> {
     const { clients, sessionOf } = this.#sources;
-    const first = new TopN<string>(limit, (one, other) => Number(one > other) - Number(one < other));
+    const first = new TopN<string>(limit, compareIds);
     const matches = (it: SubscriptionOptions): boolean =>
       it.share === "" && filterMatches(it.filter, topic) && deliversTopic(it, topic);
     await systemScheduler.each(clients(), (client) => {

@@ -12,8 +12,9 @@ import type { Session, SessionSubscription } from "../../../state-machine/sessio
 import type { Filter } from "../../../topics/filter-set.js";
 import { clientKey, type Lag } from "../base/report.js";
 import { throttled } from "../base/throttled.js";
-import { highest } from "../base/top-n.js";
+import { highest, RANKED_PER_CHECK } from "../base/top-n.js";
 import { lagSumOf, type Term, withheldSumOf } from "./consumer-terms.js";
+import { IdleSessions } from "./idle-sessions.js";
 import { type Metered, rounded } from "./meters.js";
 import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
@@ -94,6 +95,8 @@ export class Lags {
   readonly ofConnections: () => Promise<LagTable>;
   /** Returns the lag of all sessions, keyed by client id. */
   readonly ofAllSessions: () => Promise<LagTable>;
+  /** Returns the lag of all offline sessions, keyed by client id. */
+  readonly ofOfflineSessions: () => Promise<LagTable>;
   /** Returns the lag of all consumers, keyed by consumer name. */
   readonly ofAllConsumers: () => Promise<LagTable>;
   /** Like `ofAllConsumers`, but returns the previous result instead of waiting for a slow count. */
@@ -107,6 +110,8 @@ export class Lags {
   readonly #countUnread: UnreadCounter["count"];
   readonly #samples = new Map<string, { older: LagSample | null; newer: LagSample }>();
   #askedAtMs = 0;
+  /** It is created by the first count of offline sessions, so a node that nobody monitors does not pay for it. */
+  #idle: IdleSessions | null = null;
 
   constructor(sources: LagSources) {
     const { clock, links, machine } = sources;
@@ -120,9 +125,8 @@ export class Lags {
     this.#countUnread = atMember && roleOf(links) !== "member" ? atMember.count : countHere;
     this.ofConnections = throttled(clock, () => this.#countConnections());
     this.ofAllConsumers = throttled(clock, () => this.ofConsumers([...machine().consumers.all()]));
-    this.ofAllSessions = throttled(clock, () =>
-      this.ofSessions(machine().sessions.page(0, Number.POSITIVE_INFINITY)),
-    );
+    this.ofOfflineSessions = throttled(clock, () => this.#countOfflineSessions());
+    this.ofAllSessions = throttled(clock, () => this.#countAllSessions());
     this.withheldForScrapes = forScrapes<LagTable>(sources.clock, new Map(), () =>
       this.withheldOf(sources.machine().consumers.all()),
     );
@@ -160,9 +164,23 @@ export class Lags {
     return this.#count(readers, lags);
   }
 
-  ofOfflineSessions(): Promise<LagTable> {
-    const sessions = this.#sources.machine().sessions.page(0, Number.POSITIVE_INFINITY);
-    return this.ofSessions(sessions.filter(({ owner }) => owner === null));
+  #countOfflineSessions(): Promise<LagTable> {
+    const { machine, meters } = this.#sources;
+    if (this.#idle?.machine !== machine()) this.#idle = new IdleSessions(machine(), meters);
+    return this.#idle.count((sessions) => this.ofSessions(sessions));
+  }
+
+  async #countAllSessions(): Promise<LagTable> {
+    const { sessions } = this.#sources.machine();
+    const all = sessions.connected === 0 ? [] : sessions.page(0, Number.POSITIVE_INFINITY);
+    const [offline, connected] = await Promise.all([
+      this.#countOfflineSessions(),
+      this.ofSessions(all.filter(({ owner }) => owner !== null)),
+    ]);
+    const lags = new Map<string, Lag>();
+    for (const table of [offline, connected])
+      await systemScheduler.each(table, ([id, lag]) => lags.set(id, lag), RANKED_PER_CHECK);
+    return lags;
   }
 
   /**
@@ -221,9 +239,13 @@ export class Lags {
 
   /**
    * Frees the data kept for computing subscriber lag, if it has not been used recently: cached reads from the
-   * message store, and the earlier lag values from which trends are computed.
+   * message store, and the earlier lag values from which trends are computed. Must be called with
+   * every step of the meters.
    */
   step(): void {
+    // Installing a snapshot replaces the state machine, and the old one must not be kept in memory.
+    if (this.#idle?.machine === this.#sources.machine()) this.#idle.followMessages();
+    else this.#idle = null;
     const nowMs = this.#sources.clock.monotonicMs();
     if (nowMs - this.#askedAtMs > READ_CACHE_MS) this.#counter.forget();
     for (const [key, { newer }] of this.#samples) {

@@ -68,6 +68,7 @@ interface SessionQueries {
     ofUsers(users: Iterable<string>): readonly Session[];
     /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
     page(after: number, limit: number): readonly Session[];
+    watch(watcher: (session: Session) => void): void;
   };
   readonly discardedSessions: Pick<State["discardedSessions"], "of" | "next">;
   readonly endedConnections: Pick<State["endedConnections"], "ownersBefore">;
