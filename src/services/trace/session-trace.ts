@@ -25,6 +25,11 @@ export function subscriptionsTo({ subscriptions }: Session, topic: string): read
   return subscriptions.filter(({ share, filter }) => share === "" && filterMatches(filter, topic));
 }
 
+/** Returns whether any non-shared subscription matches the topic. A trace asks every session, so it builds no list. */
+export function isSubscribedTo({ subscriptions }: Session, topic: string): boolean {
+  return subscriptions.some((it) => filterMatches(it.filter, topic) && it.share === "");
+}
+
 export function sharesTopic({ subscriptions }: Session, topic: string): boolean {
   return subscriptions.some(({ share, filter }) => share !== "" && filterMatches(filter, topic));
 }

@@ -5,7 +5,7 @@ import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
 import { isInTimeOf, traceClient } from "./client-trace.js";
-import { subscriptionsTo } from "./session-trace.js";
+import { isSubscribedTo } from "./session-trace.js";
 import { traceShared } from "./shared-trace.js";
 import type { TraceSource, TraceState, Verdict } from "./verdict.js";
 
@@ -101,8 +101,8 @@ function withExpiryTime(delivery: Delivery, { expiresAtMs }: StoredMessage): Del
 }
 
 /**
- * Returns a page of the deliveries to all matching readers. There is no index from topics to sessions, which
- * would cost memory for each, so all sessions are examined while other work goes on.
+ * Returns a page of the deliveries to all matching readers. There is no index from topics to all sessions,
+ * which would cost memory for each, so all sessions are examined while other work goes on.
  */
 export async function pageOfDeliveries(
   source: TraceSource,
@@ -128,7 +128,7 @@ export async function pageOfDeliveries(
 
 const sessions: ReaderList = (source, message, after) => {
   const step = source.state.sessions.page(after, SESSIONS_PER_STEP);
-  const found = step.find((session) => subscriptionsTo(session, message.topic.name).length > 0);
+  const found = step.find((session) => isSubscribedTo(session, message.topic.name));
   if (found === undefined) return step.at(-1);
   return { number: found.number, delivery: clientDelivery(source, message, found.clientId) };
 };
@@ -140,10 +140,9 @@ const discardedSessions: ReaderList = (source, message, after) => {
   const { number, discarded } = found;
   const { name } = message.topic;
   const { clientId } = discarded.session;
-  if (!isInTimeOf(discarded, message) || subscriptionsTo(discarded.session, name).length === 0)
-    return { number };
+  if (!isInTimeOf(discarded, message) || !isSubscribedTo(discarded.session, name)) return { number };
   const current = source.state.sessions.byClientId(clientId);
-  if (current !== undefined && subscriptionsTo(current, name).length > 0) return { number };
+  if (current !== undefined && isSubscribedTo(current, name)) return { number };
   return { number, delivery: clientDelivery(source, message, clientId) };
 };
 

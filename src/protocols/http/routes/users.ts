@@ -4,10 +4,11 @@ import { quoted } from "../../../../common/format.js";
 import { type AccessChange, ADMINS, type User } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
+import { TopN } from "../../../services/overview/base/top-n.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, warningList } from "../administration/commit.js";
-import { blockedFlag, groupList, sortedBy } from "../administration/document.js";
+import { blockedFlag, groupList } from "../administration/document.js";
 import { stopWorkOf } from "../administration/leaked-password.js";
 import {
   assertNoLockout,
@@ -99,10 +100,11 @@ export const userRoutes: readonly Route[] = [
     },
     errors: ["no_leader"],
     handle({ query: { prefix = "", after = "", limit } }, { broker }) {
-      const found = [...broker.state.access.users()].filter(
-        ({ name }) => name.startsWith(prefix) && name > after,
-      );
-      const page = sortedBy(found, ({ name }) => name).slice(0, limit);
+      const first = new TopN<User>(limit + 1, (one, other) => (one.name < other.name ? -1 : 1));
+      const isListed = ({ name }: User): boolean => name.startsWith(prefix) && name > after;
+      for (const user of broker.state.access.users()) first.offer(user, isListed);
+      const found = first.sorted();
+      const page = found.slice(0, limit);
       return { users: page.map(userJson), next: found.length > limit ? (page.at(-1)?.name ?? null) : null };
     },
   }),
