@@ -99,6 +99,16 @@ export interface TopicStats {
   readonly firstPosition: number;
 }
 
+export type SizeFigure = "messages" | "bytes";
+
+/** A search for the topics that store the most. Higher values rank first, and equal ones by name. */
+export interface SizeSearch {
+  readonly figure: SizeFigure;
+  /** Returns false once a topic with this name and value, and so any that ranks lower, is of no interest. */
+  readonly isWanted: (name: string, value: number) => boolean;
+  readonly visit: (topic: { readonly id: number; readonly name: string }, value: number) => void;
+}
+
 /** Reads pages of messages by cursor, which is all that delivery to subscribers needs. */
 export interface PageStore {
   /** The same as `read` when everything asked for is still in memory, else `null`. Never touches the disk. */
@@ -129,6 +139,9 @@ export interface ReadableStore extends PageStore {
   startOfHistory(query: HistoryStartQuery): Promise<number>;
 
   stats(topicId: number): TopicStats;
+
+  /** Visits the topics with a positive value that the search wants, and a few others. */
+  visitLargest?(search: SizeSearch): Promise<void>;
 
   /**
    * Checks whether a reader whose cursor is at the position `after` (default 0) has missed messages of these

@@ -136,6 +136,13 @@ export interface RetentionLimits {
    * field in the first.
    */
   readonly topicIds?: readonly number[] | undefined;
+  /** Identifies the retention rules on which `topic` is based. It must be another object whenever they differ. */
+  readonly ruleSet?: object;
+  /**
+   * Says that a dry run needs only the statistics of the rules. It then skips the topics without a rule or own
+   * retention, if it knows them from an earlier run with the same `ruleSet`.
+   */
+  readonly isForRules?: boolean;
   /**
    * Makes a dry run count every message that exceeds a limit. Retention itself may keep such a message until
    * the rest of its block exceeds the limit too.

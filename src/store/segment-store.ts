@@ -23,6 +23,7 @@ import type {
   HistoryStartQuery,
   ReadPage,
   ReadQuery,
+  SizeSearch,
   StoreMark,
   TopicSelection,
   TopicStats,
@@ -303,6 +304,11 @@ export class SegmentStore implements MemberStore {
     const state = this.#counted().table.get(topicId);
     if (state === undefined) return { messages: 0, bytes: 0, firstPosition: 0 };
     return { messages: state.messages, bytes: state.bytes, firstPosition: state.firstPosition };
+  }
+
+  visitLargest(search: SizeSearch): Promise<void> {
+    const { catalog, table } = this.#counted();
+    return table.buckets.visitLargest(catalog.scheduler, search);
   }
 
   qos0Messages(topicId: number, after: number): number {

@@ -97,6 +97,11 @@ export class TopicReader {
     }
   }
 
+  /** Returns the number of messages ever published to the topics whose names start with `prefix`. */
+  publishedUnder(prefix: string): number {
+    return this.#options.replica.machine.topics.publishedUnder(prefix);
+  }
+
   /** Returns topics in name order that include all matches of a filter, and few others. */
   async candidatesFor(filter: string): Promise<readonly ListedTopic[]> {
     return candidatesFor(filter, await this.inOrder(), this);

@@ -45,6 +45,7 @@ import type { ViewsByMember } from "./members/member-views.js";
 import { History, type HistorySources } from "./statistics/history.js";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.js";
 import { type Metered, STEP_MS } from "./statistics/meters.js";
+import { searchTopics, type TopicSearch } from "./statistics/topic-ranks.js";
 import { UnreadCounter } from "./statistics/unread.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
@@ -74,8 +75,6 @@ export interface OverviewSources extends LagSources, HistorySources {
 
 /** A scrape needs only the problems, and accepts older lags so that it stays cheap. */
 type Purpose = "overview" | "scrape";
-
-export type TopicFigure = "messagesIn" | "bytesIn" | "messages" | "bytes";
 
 const ROWS = 10;
 
@@ -289,18 +288,9 @@ export class Overview {
     await this.#sources.confirmBackup?.();
   }
 
-  /** Calls `visit` for every topic with a value by which it can be sorted on the requested statistic. */
-  measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
-    const { machine, meters, store } = this.#sources;
-    const isStored = figure === "messages" || figure === "bytes";
-    return systemScheduler.each(
-      machine().topics.all(),
-      ({ id, name }) => {
-        if (!isImportedTopic(name))
-          visit(name, isStored ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0));
-      },
-      RANKED_PER_CHECK,
-    );
+  /** Visits the topics that rank highest on a statistic. See `searchTopics`. */
+  measureTopics(search: TopicSearch): Promise<void> {
+    return searchTopics(this.#sources, search);
   }
 
   async #busiestTopics(mayRead: (topic: string) => boolean): Promise<OverviewReport["topics"]> {

@@ -10,9 +10,9 @@ import { importedTopicOf, isImportedTopic } from "../../base/topic-names/importe
 import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../replica/broker.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { losesPayload } from "../../store/erased-dead-letters.js";
 import type { RetentionSurvey } from "../../store/retention-store.js";
 import type { RetentionControl } from "./control.js";
+import { countErasedLetters } from "./erased-letters.js";
 
 type Broker = Pick<NodeBroker, "topics" | "messages" | "state" | "head">;
 
@@ -96,25 +96,6 @@ async function removedWithTopics(
     if (!(error instanceof JangadaError)) throw error;
     return { ...removes, incomplete: true };
   }
-}
-
-async function countErasedLetters(
-  broker: Broker,
-  deadTopics: readonly TopicView[],
-  pattern: string,
-): Promise<number> {
-  const deleted = new Map([[pattern, broker.head]]);
-  let count = 0;
-  for (const topic of deadTopics) {
-    for (let after = 0; topic.messages > 0 && after < topic.newestPosition;) {
-      const page = await broker.messages.history(topic, after, READ_PER_STEP, topic.newestPosition);
-      await systemScheduler.each(page.messages, (letter) => {
-        if (losesPayload(letter, deleted)) count += 1;
-      });
-      after = page.next;
-    }
-  }
-  return count;
 }
 
 /** Counts the imported readings of the topics that match `filter`. */

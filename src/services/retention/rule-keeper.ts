@@ -181,6 +181,7 @@ export class RuleKeeper implements RetentionControl {
     }
     return {
       ...this.#limits((topic) => rules.of(topic)),
+      ruleSet: rules,
       isByTopicOnly: isStart && (size > 0 || this.defaults.isAutomatic),
       ruleNow: (id) => {
         const topic = machine().topics.byId(id);
@@ -251,7 +252,7 @@ export class RuleKeeper implements RetentionControl {
     const startMs = clock.monotonicMs();
     if (this.#survey?.rules !== rules || startMs >= this.#survey.restsUntilMs) {
       const done = store
-        .survey([this.#limits((topic) => rules.of(topic))])
+        .survey([{ ...this.#limits((topic) => rules.of(topic)), ruleSet: rules, isForRules: true }])
         .then(([found]) => {
           this.#figures = found?.rules ?? this.#figures;
         })

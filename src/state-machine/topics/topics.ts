@@ -15,9 +15,10 @@ import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
 import { LevelIndex } from "./level-index.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
+import { joinSection, moveToSection, type SectionedTopic, sumOfOffsets } from "./topic-sections.js";
 
 /** A read-only view of a topic. It is valid only until the next log entry is applied. */
-export interface Topic extends TopicRef, RuledTopic {
+export interface Topic extends TopicRef, RuledTopic, SectionedTopic {
   /** The topic's id and name, as one frozen object that all its messages and effects share. */
   readonly ref: TopicRef;
   readonly createdAtMs: number;
@@ -49,6 +50,7 @@ export interface Topic extends TopicRef, RuledTopic {
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
 export interface MutableTopic extends Topic {
   retention: Retention;
+  /** It changes only through `Topics.advance`. */
   nextOffset: number;
   newestPosition: number;
   isNamed: boolean;
@@ -201,6 +203,17 @@ export class Topics {
     return this.#list.inOrder(newMax);
   }
 
+  /** Returns the number of messages ever published to the listed topics whose names start with `prefix`. */
+  publishedUnder(prefix: string): number {
+    return this.#list.publishedUnder(prefix);
+  }
+
+  /** Raises a topic's `nextOffset` by the number of appended messages. */
+  advance(topic: MutableTopic, messages: number): void {
+    topic.nextOffset += messages;
+    if (topic.section) topic.section.published += messages;
+  }
+
   /** Creates a topic with a new id. The name must be valid and unused. */
   create(
     name: string,
@@ -323,6 +336,7 @@ function topicState(id: number, fields: TopicRecord): MutableTopic {
     changed: false,
     ruleMatch: null,
     cache: null,
+    section: null,
   };
 }
 
@@ -346,6 +360,7 @@ export class TopicList {
 
   remove(topic: Topic): void {
     if (this.#added.delete(topic)) return;
+    moveToSection(topic, null);
     this.#removed.add(topic);
     if (this.#removed.size > this.#sorted.length / 4) this.#dropRemoved();
   }
@@ -377,6 +392,13 @@ export class TopicList {
     return this.#added.size === 0 ? this.#sorted : null;
   }
 
+  publishedUnder(prefix: string): number {
+    this.#settle();
+    const start = firstIndex(this.#sorted, ({ name }) => name >= prefix);
+    const end = firstIndexFrom(this.#sorted, start, ({ name }) => !name.startsWith(prefix));
+    return sumOfOffsets(this.#sorted, start, end);
+  }
+
   #settle(newMax = Number.POSITIVE_INFINITY): void {
     if (this.#removed.size > 0) this.#dropRemoved();
     if (this.#added.size === 0) return;
@@ -386,6 +408,11 @@ export class TopicList {
     else for (const topic of added) this.#added.delete(topic);
     added.sort((a, b) => (a.name < b.name ? -1 : 1));
     this.#sorted = merge(this.#sorted, added);
+    let at = -1;
+    for (const topic of added) {
+      at = firstIndexFrom(this.#sorted, at + 1, ({ name }) => name >= topic.name);
+      joinSection(this.#sorted, at);
+    }
   }
 
   #dropRemoved(): void {

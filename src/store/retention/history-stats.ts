@@ -23,12 +23,7 @@ export async function historyStats(
     addedBytes += bytes.ordinary * addedRatio * (mayShrink(segment) ? ratio : 1);
   }
   for (const tier of TIERS) used[tier] = Math.max(0, used[tier] - held[tier]);
-  let oldestMs = Number.POSITIVE_INFINITY;
-  await catalog.scheduler.each(table.states(), ({ account, firstPosition, firstTimestampMs }) => {
-    if (firstPosition > 0 && account.rule === undefined && !account.isProtected)
-      oldestMs = Math.min(oldestMs, firstTimestampMs);
-  });
-  return { used, addedBytes, oldestMs };
+  return { used, addedBytes, oldestMs: await table.buckets.oldestMs(catalog.scheduler) };
 }
 
 /**

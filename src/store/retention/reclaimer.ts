@@ -313,8 +313,7 @@ export class Reclaimer {
       if (trim.floor > state.floor) usage.outdate(state, trim.floor);
       state.messages -= trim.messages;
       state.bytes -= trim.bytes;
-      state.firstPosition = trim.firstPosition;
-      state.firstTimestampMs = trim.firstTimestampMs;
+      table.setOldest(state, trim.firstPosition, trim.firstTimestampMs);
       table.setFloor(state, trim.floor, qos0Trimmed.has(topicId));
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
     }
@@ -323,9 +322,7 @@ export class Reclaimer {
     for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
       const { topic, position, timestampMs } = recent.peek(at);
       const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;
-      if (state === undefined) continue;
-      state.firstPosition = position;
-      state.firstTimestampMs = timestampMs;
+      if (state !== undefined) table.setOldest(state, position, timestampMs);
     }
   }
 }

@@ -227,7 +227,10 @@ export class RetentionRound implements RetentionOutcome {
     const large: StoredTopicState[] = [];
     let hasRules = false;
     let changedFrom = Number.POSITIVE_INFINITY;
-    for (const state of [...table.states()]) {
+    const { ruleSet, isForRules } = this.#policy;
+    const skipsOrdinary = isForRules && ruleSet !== undefined && ruleSet === table.ruleSet;
+    table.ruleSet = undefined;
+    for (const state of [...(skipsOrdinary ? table.buckets.configured() : table.states())]) {
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) {
@@ -238,11 +241,12 @@ export class RetentionRound implements RetentionOutcome {
       const account = accountOf(limits);
       if (account !== state.account && state.messages > 0)
         changedFrom = Math.min(changedFrom, state.firstPosition);
-      state.account = account;
+      table.setAccount(state, account);
       hasRules ||= account.rule !== undefined;
       if (state.bytes > bytes || state.messages > last) large.push(state);
       else if (state.messages > 0 && state.firstTimestampMs < this.#policy.cutoffOf(ageMs)) old.push(state);
     }
+    table.ruleSet = ruleSet;
     usage.outdateFrom(changedFrom);
     const shouldTrim: TrimPredicate = (portion, { state, bytes, messages }) => {
       // Look up the topic's retention limits again instead of caching them. Retention may process every topic
@@ -294,6 +298,7 @@ export class RetentionRound implements RetentionOutcome {
       bytesIn: (usage) => usage.protected,
       slackBytes: 0,
     });
+    if (this.#policy.isForRules) return;
     const capacity = own?.ordinary ?? ordinaryCapacity(bytesMax, protectedBytes);
     await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, slackBytes: capacity / 2 });
   }
@@ -345,7 +350,7 @@ export class RetentionRound implements RetentionOutcome {
     };
     for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
       if (rule !== undefined) statsOf(rule).diskBytes += Math.round(bytes);
-    for (const state of this.#segments.table.states()) {
+    for (const state of this.#segments.table.buckets.configured()) {
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       if (state.account.rule === undefined) continue;
       const stats = statsOf(state.account.rule);

@@ -102,7 +102,7 @@ it("a search over many topics yields to the event loop", async () => {
     ticker = setImmediate(tick);
   });
   const { topics } = await new Selections(
-    { inOrder: async () => all, matching: () => null },
+    { inOrder: async () => all, matching: () => null, publishedUnder: () => 0 },
     new ManualClock(),
   ).of(ALL_PERMISSIONS, "29999", false);
   clearImmediate(ticker);
@@ -120,6 +120,7 @@ it("a search by filter examines only the matching topics", async () => {
     {
       inOrder: async () => topics.inOrder(Infinity) ?? [],
       matching: (...asked) => topics.matching(...asked),
+      publishedUnder: (prefix) => topics.publishedUnder(prefix),
     },
     new ManualClock(),
   );
@@ -133,7 +134,10 @@ it("a search by filter examines only the matching topics", async () => {
 it("a large topic search result is cached briefly for requests that have the same permissions and accept stale data", async () => {
   const clock = new ManualClock();
   let all = fleet(20_000);
-  const selections = new Selections({ inOrder: async () => all, matching: () => null }, clock);
+  const selections = new Selections(
+    { inOrder: async () => all, matching: () => null, publishedUnder: () => 0 },
+    clock,
+  );
   const count = async (rights: Permissions, mayBeStale: boolean): Promise<number> =>
     (await selections.of(rights, "fleet", mayBeStale)).topics.length;
   expect(await count(ALL_PERMISSIONS, true)).toBe(20_000);

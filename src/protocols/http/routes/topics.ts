@@ -131,9 +131,10 @@ export const topicRoutes: readonly Route[] = [
         await awaitConsistency(context, query);
         const permissions = await requestPermissionsOf(context, request);
         const shown = (name: string): boolean => name.startsWith(prefix) && permissions().mayRead(name);
-        const { rows, next } = await context.rankings.topics.page(
+        const { rows, next } = await context.rankings.topics.searchPage(
           query,
-          (visit) => context.monitoring.overview.measureTopics(sort, visit),
+          (visit, isWanted) =>
+            context.monitoring.overview.measureTopics({ figure: sort, prefix, visit, isWanted }),
           shown,
         );
         const topics = rows.filter(shown).flatMap((name) => broker.topics.get(name) ?? []);

@@ -17,6 +17,9 @@ const SUMS_PER_STEP = 5_000;
  */
 const CACHED_CHILDREN_MIN = 1_000;
 
+/** A branch with more topics than this has its messages counted by `publishedUnder`, if that is available. */
+const SUMMED_TOPICS_MAX = 256;
+
 /** A range of indexes in the sorted topic list, from `start` (inclusive) to `end` (exclusive). */
 export interface TopicRange {
   readonly start: number;
@@ -48,13 +51,16 @@ function throughLevel(name: string, from: number): string {
 export class TreeSelection {
   readonly topics: readonly ListedTopic[];
   readonly #children = new Map<string, readonly number[]>();
+  readonly #publishedUnder: ((prefix: string) => number) | undefined;
   #steps: number;
 
   /**
    * `topics` is the result of a topic search, sorted by name. `steps` is the number of names that the search
-   * examined, which decides how long the result may be cached.
+   * examined, which decides how long the result may be cached. `publishedUnder` counts the messages of all
+   * topics with a prefix, so it may be given only if no branch lacks some of its topics.
    */
-  constructor(topics: readonly ListedTopic[], steps = 0) {
+  constructor(topics: readonly ListedTopic[], steps = 0, publishedUnder?: (prefix: string) => number) {
+    this.#publishedUnder = publishedUnder;
     this.topics = topics;
     this.#steps = steps;
   }
@@ -156,10 +162,11 @@ export class TreeSelection {
 
   /**
    * Returns the number of messages ever published to a node of the topic tree, including all topics under it.
-   * The sum is computed on demand, so that a publish need not update a counter for each level.
    */
-  async published({ topic, beneath }: TopicTreeEntry): Promise<number> {
+  async published({ name, topic, beneath }: TopicTreeEntry): Promise<number> {
     let sum = topic?.nextOffset ?? 0;
+    if (this.#publishedUnder !== undefined && beneath.end - beneath.start > SUMMED_TOPICS_MAX)
+      return sum + this.#publishedUnder(`${name}/`);
     for (let from = beneath.start; from < beneath.end; from += SUMS_PER_STEP) {
       const to = Math.min(beneath.end, from + SUMS_PER_STEP);
       sum += sumOfOffsets(this.topics, from, to);

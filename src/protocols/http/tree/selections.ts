@@ -40,7 +40,7 @@ interface CachedSelection {
   readonly madeAtMs: number;
 }
 
-type TopicSource = Pick<NodeBroker["topics"], "inOrder" | "matching">;
+type TopicSource = Pick<NodeBroker["topics"], "inOrder" | "matching" | "publishedUnder">;
 
 function isFilter(search: string): boolean {
   return isWildcard(search) && isTopicFilter(search);
@@ -69,8 +69,10 @@ async function select(
   all: readonly ListedTopic[],
   permissions: Permissions,
   search: string,
+  source: TopicSource,
 ): Promise<TreeSelection> {
-  if (permissions.isAdmin && search === "") return new TreeSelection(all);
+  if (permissions.isAdmin && search === "")
+    return new TreeSelection(all, 0, (prefix) => source.publishedUnder(prefix));
   const matches = matcherOf(search);
   const topics: ListedTopic[] = [];
   let steps = 0;
@@ -121,7 +123,8 @@ export class Selections {
       const all = await this.#topics.inOrder();
       if (cached?.all !== all) {
         const candidates = isFilter(search) ? candidatesFor(search, all, this.#topics) : all;
-        const selection = await select(hasPins ? candidates : withoutPins(candidates), permissions, search);
+        const listed = hasPins ? candidates : withoutPins(candidates);
+        const selection = await select(listed, permissions, search, this.#topics);
         cached = { all, madeAtMs, selection };
       }
     }

@@ -38,6 +38,7 @@ interface TopicQueries {
     | "matching"
     | "inOrder"
     | "noteWrittenAt"
+    | "publishedUnder"
     | "nextId"
   > & {
     byName(name: string): Topic | undefined;

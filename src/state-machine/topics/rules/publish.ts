@@ -206,7 +206,7 @@ function append(
   }
   if (state.access.hasSeveralUsers) state.holdings.written.add(chargedUser(state, command), bytes);
   state.nextPosition = position;
-  topic.nextOffset = offset;
+  state.topics.advance(topic, messages.length);
   topic.newestPosition = position - 1;
   topic.writtenAtMs = timestampMs;
   if (state.clusterVersion >= IDLE_TOPICS_SINCE) topic.reliablePosition = reliablePosition;

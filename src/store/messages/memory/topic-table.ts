@@ -12,6 +12,7 @@ import { ORDINARY, type RetentionAccount } from "./account.js";
 import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.js";
 import { Qos0Runs, type TopicQos } from "./qos0-runs.js";
 import type { RecentMessages } from "./recent-messages.js";
+import { TopicBuckets } from "./topic-buckets.js";
 
 export interface StoredTopicState extends TopicQos {
   ref: TopicRef;
@@ -66,6 +67,9 @@ type Floors = Pick<StoredTopicState, "floor" | "backlogFloor">;
 export class TopicTable {
   readonly qos0: Qos0Runs;
   readonly #states = new Map<number, StoredTopicState>();
+  readonly buckets = new TopicBuckets(this.#states);
+  /** The `RetentionLimits.ruleSet` by which all topics were last assigned to accounts, if it is known. */
+  ruleSet: object | undefined;
   readonly #resolve: (topicId: number) => TopicRef | undefined;
   #floorMax = 0;
   #version = 0;
@@ -236,7 +240,7 @@ export class TopicTable {
       const state = this.#states.get(topic.id) ?? this.#create(topic);
       recent.link(at, state.lastPosition);
       this.qos0.add(state, at, recent.fieldAt(at, QOS), recent.fieldAt(at, ENCODED_BYTES_MAX));
-      count(state, recent, at);
+      this.#count(state, recent, at);
     }
     this.#countedThrough = Math.max(this.#countedThrough, position);
   }
@@ -250,12 +254,23 @@ export class TopicTable {
     block: { readonly messages: number; readonly bytes: number; readonly firstPosition: number },
     timestampMs: number,
   ): void {
-    if (state.messages === 0) {
-      state.firstPosition = block.firstPosition;
-      state.firstTimestampMs = timestampMs;
-    }
+    if (state.messages === 0) this.setOldest(state, block.firstPosition, timestampMs);
     state.messages += block.messages;
     state.bytes += block.bytes;
+    this.buckets.grew(state);
+  }
+
+  /** Records the position and timestamp of a topic's oldest message. The position is 0 if it has none. */
+  setOldest(state: StoredTopicState, position: number, timestampMs: number): void {
+    state.firstPosition = position;
+    state.firstTimestampMs = timestampMs;
+    this.buckets.oldestChanged(state);
+  }
+
+  setAccount(state: StoredTopicState, account: RetentionAccount): void {
+    if (account !== state.account) this.buckets.oldestChanged(state);
+    state.account = account;
+    this.buckets.assigned(state);
   }
 
   /**
@@ -279,13 +294,13 @@ export class TopicTable {
       const found = counted.get(topicId);
       state.messages = found?.messages ?? 0;
       state.bytes = found?.bytes ?? 0;
-      state.firstPosition = found?.firstPosition ?? 0;
-      state.firstTimestampMs = found?.firstTimestampMs ?? 0;
+      this.buckets.grew(state);
+      this.setOldest(state, found?.firstPosition ?? 0, found?.firstTimestampMs ?? 0);
       state.lastPosition = Math.max(state.lastPosition, found?.lastPosition ?? 0);
     }
     for (let at = counted.#countedThrough + 1; at <= recent.lastPosition; at += 1) {
       const state = this.#states.get(recent.topicAt(at).id);
-      if (state !== undefined) count(state, recent, at);
+      if (state !== undefined) this.#count(state, recent, at);
     }
     recent.linkToDisk();
     this.#version += 1;
@@ -317,11 +332,12 @@ export class TopicTable {
     state.messages -= messages;
     // If the topic still has messages, `firstPosition` may now refer to a removed one. Retention corrects it
     // when it next runs.
-    if (state.messages === 0) state.firstPosition = 0;
+    if (state.messages === 0) this.setOldest(state, 0, state.firstTimestampMs);
   }
 
   forget(topicId: number): void {
     if (!this.#states.delete(topicId)) return;
+    this.buckets.removed(topicId);
     this.qos0.forget(topicId, Number.POSITIVE_INFINITY);
     this.#byFloor = null;
     this.#version += 1;
@@ -350,6 +366,18 @@ export class TopicTable {
     return highest > after ? highest : 0;
   }
 
+  #count(state: StoredTopicState, recent: RecentMessages, position: number): void {
+    state.lastPosition = position;
+    // Do not count a message that retention has already removed. Replaying the Raft log after a restart can
+    // append such a message again.
+    if (position <= state.floor) return;
+    if (state.messages === 0) this.setOldest(state, position, recent.fieldAt(position, TIMESTAMP));
+    state.messages += 1;
+    state.appended += 1;
+    state.bytes += recent.fieldAt(position, PAYLOAD_BYTES);
+    this.buckets.grew(state);
+  }
+
   #setFloors(state: StoredTopicState, { floor, backlogFloor }: Floors): void {
     this.setFloor(state, floor, true);
     state.backlogFloor = Math.max(state.backlogFloor, backlogFloor);
@@ -371,6 +399,7 @@ export class TopicTable {
       account: ORDINARY,
     };
     this.#states.set(ref.id, state);
+    this.buckets.added(ref.id);
     const ahead = this.#floorsAhead.get(ref.id);
     if (ahead !== undefined) this.#setFloors(state, ahead);
     this.#floorsAhead.delete(ref.id);
@@ -380,18 +409,4 @@ export class TopicTable {
 
 function hasAbove({ messages, lastPosition }: StoredTopicState, after: number): boolean {
   return messages > 0 && lastPosition > after;
-}
-
-function count(state: StoredTopicState, recent: RecentMessages, position: number): void {
-  state.lastPosition = position;
-  // Do not count a message that retention has already removed. Replaying the Raft log after a restart can
-  // append such a message again.
-  if (position <= state.floor) return;
-  if (state.messages === 0) {
-    state.firstPosition = position;
-    state.firstTimestampMs = recent.fieldAt(position, TIMESTAMP);
-  }
-  state.messages += 1;
-  state.appended += 1;
-  state.bytes += recent.fieldAt(position, PAYLOAD_BYTES);
 }
