@@ -12,8 +12,8 @@ import { ACTIVE_TOPIC_BYTES, type GivenMemory, memoryFor, type StateSize } from 
 import type { Publisher } from "./publisher.js";
 
 export const COSTS = Object.freeze({
-  /** Bytes per topic: 320 in the state machine, and the rest in the message store's tables. */
-  topic: 530,
+  /** Bytes per topic: 328 in the state machine, and the rest in the message store's tables. */
+  topic: 544,
   retained: 170,
   /** Bytes per publisher of a retained message or a closed connection, excluding its names. */
   publisher: 48,
