@@ -99,6 +99,7 @@ export async function startHttpHost(
     sharedIds: new SharedIds(links, clientEvents.takeovers),
     lags: overview.lags,
     sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
+    connectedSessions: () => broker.state.connectedSessions(),
     sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => broker.state.calendar.dateOf(timeMs),
   });

@@ -49,6 +49,7 @@ function stage() {
     messagesOf: vi.fn(),
     sharedIds: new SharedIds(links, events.takeovers),
     sessions: all,
+    connectedSessions: () => [],
     sessionOf: (id) => {
       calls.sessionOf += 1;
       return broker.machine.sessions.byClientId(id);

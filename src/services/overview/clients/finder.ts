@@ -48,6 +48,7 @@ export interface FinderSources extends Omit<OwnSources, "nodeId"> {
   readonly links: NodeLinks;
   readonly lags: Pick<Lags, "ofConnections" | "ofOfflineSessions" | "ofSessions">;
   readonly sessions: () => readonly Session[];
+  readonly connectedSessions: () => readonly Session[];
   readonly history: StoredHistory;
   readonly sharedIds: SharedIds;
   readonly messagesOf: (question: MessageQuestion) => Promise<ClientMessages>;
@@ -236,7 +237,7 @@ export class ClientFinder {
     const owners = new Set<string>();
     const note = ({ isPersistent, owner }: Session): unknown =>
       !isPersistent && owner && owners.add(owner.node);
-    await systemScheduler.each(this.#sources.sessions(), note, RANKED_PER_CHECK);
+    await systemScheduler.each(this.#sources.connectedSessions(), note, RANKED_PER_CHECK);
     const { responses, unanswered } = await this.#cleanSessions.atAll({ topic, limit: limit + 1 }, [
       ...owners,
     ]);

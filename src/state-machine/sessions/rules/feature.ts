@@ -77,6 +77,8 @@ interface SessionQueries {
   readonly origins: Pick<State["origins"], "lastOf">;
   /** The sessions that are connected to a process, in no particular order. */
   sessionsAt(owner: SessionOwner): readonly Session[];
+  /** The sessions that are connected to any process, in no particular order. */
+  connectedSessions(): readonly Session[];
 }
 
 const END_SESSIONS = "End unused sessions (`jangada sessions rm CLIENT-ID`), or set `--max-session-expiry`.";
@@ -197,6 +199,7 @@ export const SESSIONS = {
       const known = nodes.get(node);
       return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
     },
+    connectedSessions: () => nodes.up().flatMap(({ node }) => [...(nodes.get(node)?.sessions ?? [])]),
   }),
   metrics(metrics, view) {
     metrics.gauges("sessions", "MQTT sessions in the whole cluster, by state", "state", () => {
