@@ -96,7 +96,7 @@ async function bundleLmdb(directory) {
 }
 
 /**
- * Each thread's program as one script without imports, which a node reads at its start and runs from memory. The copy in `stage` serves the
+ * Each thread's program, and the validator of schemas, as one script without imports, which a node reads at its start and runs from memory. The copy in `stage` serves the
  * unbundled modules.
  * @type {(stage: string, program: string) => Promise<string[]>}
  */
@@ -104,6 +104,7 @@ async function bundleThreads(stage, program) {
   const entryPoints = {
     "hash-worker": "src/services/security/hash-worker.js",
     "maintenance-worker": "src/store/maintenance-worker.js",
+    "schema-validator": "src/services/schemas/validator.js",
   };
   const { metafile } = await build({
     ...OPTIONS,

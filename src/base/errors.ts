@@ -209,6 +209,26 @@ export const REQUEST_ERRORS = {
     text: "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
     manual: "The limit is 1,000.",
   },
+  invalid_payload: {
+    status: 422,
+    reasons: ["PayloadFormatInvalid"],
+    text: "the payload does not match the schema of its topic; `jangada schema ls` lists the schemas",
+    manual: "The detail names the field and the reason. See [schemas](backends/schemas.md).",
+  },
+  invalid_schema: {
+    status: 400,
+    text: "the document is not a JSON Schema that a node can use",
+    manual: "The detail says why. See [the limits of schemas](backends/schemas.md#limits).",
+  },
+  schema_not_found: {
+    status: 404,
+    text: "no schema has exactly this filter; `jangada schema ls` lists them",
+  },
+  too_many_schemas: {
+    status: 507,
+    text: "the limit of schemas is reached; remove some, or replace many by one with a wildcard",
+    manual: "The limit is 1,000.",
+  },
   message_not_found: {
     status: 404,
     text: "there is no stored message with that id in the topic: check both, or retention has removed it",

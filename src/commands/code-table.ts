@@ -2,7 +2,7 @@
 
 import type { CommandCodec } from "../base/codec/command-codec.js";
 import { assertInvariant } from "../base/errors.js";
-import { ACTOR, SAME_ACTOR } from "./format.js";
+import { ACTOR, SAME_ACTOR, VIOLATION } from "./format.js";
 
 type Coded = Pick<CommandCodec<unknown>, "code" | "flagBits">;
 
@@ -21,7 +21,7 @@ export function codeTable<Codec extends Coded>(codecs: readonly Codec[]): CodeTa
   return Array.from({ length: 256 }, (_, first) => {
     const led = codecs.filter(({ code, flagBits = 0 }) => (first & ~flagBits) === code[0]);
     if (led.length === 0) return undefined;
-    assertInvariant(![0, ACTOR, SAME_ACTOR].includes(first), `the code ${first} is reserved`);
+    assertInvariant(![0, ACTOR, SAME_ACTOR, VIOLATION].includes(first), `the code ${first} is reserved`);
     if (led.length === 1 && led[0]?.code.length === 1) return led[0];
     const bySecond: (Codec | undefined)[] = [];
     for (const codec of led) {

@@ -6,9 +6,16 @@
 import { ByteReader } from "../base/codec/byte-reader.js";
 import { FatalError } from "../base/errors.js";
 import { readActor } from "../state-machine/access/codec.js";
-import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
+import {
+  ADMISSION_SINCE,
+  DEADLINES_SINCE,
+  PUBLISHERS_SINCE,
+  SCHEMAS_SINCE,
+} from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
 import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
+import { readViolation } from "../state-machine/schemas/codec.js";
+import type { Violation } from "../state-machine/schemas/commands.js";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
 import { codeTable } from "./code-table.js";
 import * as format from "./format.js";
@@ -24,6 +31,7 @@ const SINCE = {
   admission: format.envelopeVersionOf(ADMISSION_SINCE),
   deadlines: format.envelopeVersionOf(DEADLINES_SINCE),
   publishers: format.envelopeVersionOf(PUBLISHERS_SINCE),
+  schemas: format.envelopeVersionOf(SCHEMAS_SINCE),
 } as const;
 
 const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));
@@ -47,8 +55,10 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const allFlags = reader.byte();
   const lacksCapacity = version >= SINCE.admission && (allFlags & format.LACKS_CAPACITY) !== 0;
   const recordsPublishers = version >= SINCE.publishers && (allFlags & format.RECORDS_PUBLISHERS) !== 0;
+  const hasRevision = version >= SINCE.schemas && (allFlags & format.HAS_SCHEMA_REVISION) !== 0;
   const flags =
     allFlags &
+    ~(hasRevision ? format.HAS_SCHEMA_REVISION : 0) &
     ~(lacksCapacity ? format.LACKS_CAPACITY : 0) &
     ~(recordsPublishers ? format.RECORDS_PUBLISHERS : 0);
   const hasDeadline =
@@ -63,6 +73,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const lagMs = hasDeadline ? reader.uint64() : 0;
   const origin = reader.sharedText();
   if (origin.length > format.ORIGIN_LENGTH_MAX) throw reader.malformed("origin too long");
+  const schemaRevision = hasRevision ? reader.varint() : 0;
   if (count * COMMAND_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");
   const commands = decodeCommands(reader, count);
   const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = hasDeadline
@@ -70,6 +81,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     : { origin, incarnation, sequence, timeMs, commands };
   if (lacksCapacity) envelope.lacksCapacity = true;
   if (recordsPublishers) envelope.recordsPublishers = true;
+  if (hasRevision) envelope.schemaRevision = schemaRevision;
   return envelope;
 }
 
@@ -85,7 +97,9 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
   let lastTopic: string | null = null;
   let actor: CommandActor | undefined;
   for (let i = 0; i < count; i += 1) {
-    const first = reader.byte();
+    const lead = reader.byte();
+    const violation = lead === format.VIOLATION ? readViolation(reader) : undefined;
+    const first = violation === undefined ? lead : reader.byte();
     const hasActor = first === format.ACTOR || first === format.SAME_ACTOR;
     if (first === format.ACTOR) actor = decodeActor(reader);
     const command = decodeCommand(reader, hasActor ? reader.byte() : first, lastTopic);
@@ -93,6 +107,7 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
       if (actor === undefined) throw reader.malformed("no actor before");
       (command as { actor?: CommandActor }).actor = actor;
     }
+    if (violation !== undefined) (command as { violation?: Violation }).violation = violation;
     if (command.kind === "publish") lastTopic = command.topic;
     commands[i] = command;
   }

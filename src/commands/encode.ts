@@ -11,9 +11,11 @@ import {
   DEADLINES_SINCE,
   FIRST_CLUSTER_VERSION,
   PUBLISHERS_SINCE,
+  SCHEMAS_SINCE,
 } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
 import { PUBLISH_RULES, rulesOf } from "../state-machine/features.js";
+import { writeViolation } from "../state-machine/schemas/codec.js";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
 import * as format from "./format.js";
 
@@ -61,9 +63,15 @@ export class EnvelopeEncoder {
    * Starts encoding a new batch of commands for the Raft log, discarding any unfinished one. `origin` is the
    * id of the proposing node, in at most 128 characters. `incarnation` is a number that increases whenever
    * that node restarts. The state machine rejects the commands if they reach the log after `deadline`.
-   * `recordsPublishers` requires cluster version 10.
+   * `recordsPublishers` requires cluster version 10, and a `schemaRevision` above 0 requires version 12.
    */
-  begin(origin: string, incarnation: number, deadline?: Deadline, recordsPublishers = false): void {
+  begin(
+    origin: string,
+    incarnation: number,
+    deadline?: Deadline,
+    recordsPublishers = false,
+    schemaRevision = 0,
+  ): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
     const writer = this.#writer;
     writer.rewind(0);
@@ -86,8 +94,13 @@ export class EnvelopeEncoder {
       this.#clusterVersion = PUBLISHERS_SINCE;
       flags |= format.RECORDS_PUBLISHERS;
     }
-    writer.byteAt(format.FLAGS_AT, flags);
     writer.text(origin);
+    if (schemaRevision > 0) {
+      this.#clusterVersion = SCHEMAS_SINCE;
+      flags |= format.HAS_SCHEMA_REVISION;
+      writer.varint(schemaRevision);
+    }
+    writer.byteAt(format.FLAGS_AT, flags);
     this.#begun = true;
   }
 
@@ -102,6 +115,11 @@ export class EnvelopeEncoder {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const before = this.#writer.length;
     try {
+      if (command.violation !== undefined) {
+        this.#writer.byte(format.VIOLATION);
+        writeViolation(this.#writer, command.violation);
+        this.#clusterVersion = Math.max(this.#clusterVersion, SCHEMAS_SINCE);
+      }
       if (command.actor !== undefined) this.#encodeActor(command.actor);
       if (command.kind === "publish") this.#encodePublish(command);
       else this.#encode(command);

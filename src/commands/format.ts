@@ -10,13 +10,15 @@
  *     deadline     u64   optional: the time after which the commands are rejected
  *     lag          u64   only with a deadline: how far `time` may be behind after a cluster outage
  *     origin       text  the id of the proposing node
+ *     revision     varint  optional: the revision of the schemas against which the commands were checked
  *
  * These integers are little-endian. They have a fixed width, so that they can be filled in after the commands
  * have been encoded.
  *
  * The commands follow. Each starts with a type code, and its fields are described in its feature's codec.ts.
  * Numbers are varints. Strings, payloads and lists are prefixed with their length. A command may be preceded
- * by its sender's identity, or by one byte that means "same sender as before".
+ * by its sender's identity, or by one byte that means "same sender as before". Before that, it may have the
+ * mark of an invalid payload.
  *
  * A type code whose low three bits are 1, 2 or 3 is a publish or a topic change, with flags in the higher
  * bits. A new feature takes the next free multiple of 8 as its code, and a second byte tells its commands
@@ -65,6 +67,8 @@ export const LACKS_CAPACITY = 0x08;
  * version 10, and a leader that runs with `--no-record-publishers` clears it.
  */
 export const RECORDS_PUBLISHERS = 0x10;
+/** A flag that says that the revision of the schemas follows the origin. */
+export const HAS_SCHEMA_REVISION = 0x20;
 export const DEADLINE_AT = 30;
 export const LAG_AT = 38;
 export const DEADLINE_BYTES = 16;
@@ -80,3 +84,5 @@ export const ORIGIN_LENGTH_MAX = 128;
  */
 export const ACTOR = 0x18;
 export const SAME_ACTOR = 0x20;
+/** The marker byte of a command with an invalid payload. It is followed by a `Violation`. */
+export const VIOLATION = 0xb8;

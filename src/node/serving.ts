@@ -29,6 +29,7 @@ import { ConsumerService } from "../services/consumers/consumer-service.js";
 import { PresenceService } from "../services/presences.js";
 import type { QueueParts } from "../services/queues/parts.js";
 import { Requests } from "../services/requests/requests.js";
+import { CommandSchemaCheck } from "../services/schemas/schema-check.js";
 import { ShareService } from "../services/shares/share-service.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
@@ -145,7 +146,9 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     { ledger, evictor },
     (command) => submitter.submit(command, () => undefined),
   );
+  const schemas = new CommandSchemaCheck(replica);
   const submitter: Submitter = new Submitter({
+    schemas,
     origin: config.nodeId,
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
@@ -161,7 +164,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     limits: limits.submit,
   });
   const parts = { ...control, brokers, submitter, clock };
-  const broker = createBroker(ports, upstream, { ...parts, sessions });
+  const broker = createBroker(ports, upstream, { ...parts, sessions, schemas });
   const queueParts = queuePartsOf(ports, upstream, { ...parts, sessions }, broker);
   const consumers = createConsumers(ports, queueParts, { ...parts, sessions }, broker);
   const shares = new ShareService(queueParts);
@@ -278,7 +281,7 @@ function createAdmission(
 function createBroker(
   { limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
   { group, replica, store, series, liveness, status }: Upstream,
-  { clock, ...parts }: Parts,
+  { clock, ...parts }: Parts & Pick<LocalBrokerOptions, "schemas">,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
   return new LocalBroker({

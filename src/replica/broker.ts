@@ -8,6 +8,7 @@ import type { Command } from "../state-machine/command.js";
 import type { CommandResult, Effect } from "../state-machine/effects.js";
 import type { Queries } from "../state-machine/features.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type { WhenInvalid } from "./admission/ledger.js";
 import type { MemoryWatch } from "./admission/memory-watch.js";
 import type { MessageReader } from "./reading/message-reader.js";
 import type { TopicReader } from "./reading/topic-reader.js";
@@ -129,8 +130,17 @@ export interface NodeBroker {
    *
    * For a publish or a management command, pass the identity whose permission the server checked in this turn
    * of the event loop. The command fails if that permission is revoked before it is applied.
+   *
+   * `whenInvalid` says what becomes of a write that does not match its schema. By default, it is refused.
    */
-  submit(command: Command, done: (result: CommandResult) => void, identity?: Identity): void;
+  submit(
+    command: Command,
+    done: (result: CommandResult) => void,
+    identity?: Identity,
+    whenInvalid?: WhenInvalid,
+  ): void;
+  /** Returns whether a client's write matches its schemas now. `submit` checks that too. */
+  matchesSchemas(command: Command, identity: Identity): boolean;
   /**
    * Calls `listener` once, just before the next command is queued, and replaces any earlier listener. A
    * command that it submits through `clock.soon` shares that command's log entry, and so its disk write. One

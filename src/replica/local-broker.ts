@@ -21,6 +21,7 @@ import type { Machine } from "../state-machine/machine.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
 import type { AdmissionControl } from "./admission/admission.js";
+import type { WhenInvalid } from "./admission/ledger.js";
 import type { Replica } from "./applying/replica.js";
 import type {
   AccessListener,
@@ -36,6 +37,7 @@ import type { EventIds } from "./reading/event-id.js";
 import { MessageReader, type MessageReaderOptions } from "./reading/message-reader.js";
 import { TopicReader, type TopicReaderOptions } from "./reading/topic-reader.js";
 import type { Done } from "./submitting/batch.js";
+import type { SchemaCheck } from "./submitting/schema-revision.js";
 import type { Submitter } from "./submitting/submitter.js";
 
 export interface LocalBrokerOptions extends MessageReaderOptions {
@@ -44,6 +46,7 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection" | "cachedSelection">;
   readonly submitter: Pick<Submitter, "submit"> & Pick<NodeBroker, "writes">;
   readonly admission: AdmissionControl;
+  readonly schemas: SchemaCheck;
   readonly memory: NodeBroker["memory"];
   readonly stalls?: Pick<StallSensor, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
@@ -84,8 +87,8 @@ export class LocalBroker implements NodeBroker {
     return this.#options.replica.machine;
   }
 
-  submit(command: Command, done: Done, identity?: Identity): void {
-    const { replica, admission, submitter } = this.#options;
+  submit(command: Command, done: Done, identity?: Identity, whenInvalid: WhenInvalid = "refuse"): void {
+    const { replica, admission, submitter, schemas } = this.#options;
     const listener = this.#beforeSubmit;
     this.#beforeSubmit = null;
     listener?.(command);
@@ -94,9 +97,19 @@ export class LocalBroker implements NodeBroker {
       command.kind === "publish" ? command : this.#completed(command),
       identity,
     );
-    const reservation = admission.reserve(completed, identity);
-    if (reservation.kind === "failed") done(reservation);
-    else submitter.submit(completed, done, reservation);
+    const checked = replica.machine.schemas.size === 0 ? completed : schemas.checked(completed, whenInvalid);
+    const reservation = admission.reserve(checked, identity);
+    if (reservation.kind === "failed") {
+      done(reservation);
+      return;
+    }
+    reservation.whenInvalid = whenInvalid;
+    submitter.submit(checked, done, reservation);
+  }
+
+  matchesSchemas(command: Command, identity: Identity): boolean {
+    const { replica, schemas } = this.#options;
+    return schemas.checked(withActor(replica.machine, command, identity), "refuse").violation === undefined;
   }
 
   beforeNextSubmit(listener: (next: Command) => void): void {

@@ -157,6 +157,7 @@ export class PresenceInfo {
       { kind: "transaction", conditions, writes: [write], done: [], idempotency: null, clientId },
       () => undefined,
       identity,
+      "accept",
     );
   }
 }

@@ -9,6 +9,7 @@ import type { CommandActor } from "./access/commands.js";
 import type { Command, Envelope } from "./command.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
 import { needsOf, PUBLISH_RULES, rulesOf } from "./features.js";
+import { applyInvalid } from "./schemas/rules/violations.js";
 import type { State } from "./state.js";
 import { checkRetentionBudgets } from "./topics/rules/capacity.js";
 
@@ -22,6 +23,11 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
+  const { violation } = command;
+  if (violation !== undefined)
+    return applyInvalid(state, command, violation, effects, (it) =>
+      rulesOf(it).apply(state, it, effects, envelope),
+    );
   // Apply a publish directly. It does not need the check below for topics that have reached their size limit,
   // because the publishing code has that check built in for all of its callers.
   if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);

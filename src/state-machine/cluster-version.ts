@@ -43,7 +43,8 @@
  *    Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
  *    publishes to its topics, unless it is set to drop. A shared subscription has a backlog on disk and dead
  *    letters, keeps what its workers may not read, and can be created and moved by an operator. A consumer's
- *    messages wait for a permission too.
+ *    messages wait for a permission too. Topics can have schemas, and a batch that was checked against other
+ *    schemas than the current ones is skipped.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -120,6 +121,7 @@ export const STORED_GROUPS_SINCE = 12;
 export const SAFE_ACCESS_SINCE = 12;
 export const REVOKED_CERTIFICATES_SINCE = 12;
 export const CLOCK_LEADS_SINCE = 12;
+export const SCHEMAS_SINCE = 12;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

@@ -12,6 +12,7 @@ import type { ImportCommand } from "./imports/commands.js";
 import type { PresenceCommand } from "./presence/commands.js";
 import type { ReplyCommand } from "./requests/commands.js";
 import type { RetentionCommand } from "./retention/commands.js";
+import type { ChangeSchemasCommand, Violation } from "./schemas/commands.js";
 import type { SessionCommand } from "./sessions/commands.js";
 import type { ShareCommand } from "./shared-subscriptions/commands.js";
 import type { StreamCommand } from "./stream/commands.js";
@@ -31,7 +32,7 @@ export * from "./stream/commands.js";
 export * from "./topics/commands.js";
 export * from "./transactions/commands.js";
 
-export type Command = { readonly actor?: CommandActor } & (
+export type Command = { readonly actor?: CommandActor; readonly violation?: Violation } & (
   | StreamCommand
   | TopicCommand
   | SessionCommand
@@ -45,6 +46,7 @@ export type Command = { readonly actor?: CommandActor } & (
   | AlarmCommand
   | ImportCommand
   | ShareCommand
+  | ChangeSchemasCommand
 );
 
 /**
@@ -112,5 +114,10 @@ export interface Envelope {
    * with different settings store the same messages. Added in cluster version 10.
    */
   readonly recordsPublishers?: true;
+  /**
+   * The revision of the schemas against which the node checked the commands. It is absent if there never was a schema.
+   * Added in cluster version 12.
+   */
+  readonly schemaRevision?: number;
   readonly commands: readonly Command[];
 }

@@ -64,12 +64,16 @@ export interface Opened {
   readonly epoch: number;
   /** Session Present (MQTT 5.0, 3.2.2.1.1). */
   readonly present: boolean;
+  /** Why the will message was dropped, if it does not match its schema. */
+  readonly invalidWill?: string;
 }
 
 export type CommandResult =
   | Published
   | Delayed
   | { readonly kind: "done" }
+  /** The messages do not match their schema, and were stored as dead letters. */
+  | { readonly kind: "dead-lettered"; readonly reason: string }
   | Opened
   /**
    * The result of a subscribe. For each subscription, it says whether the session already had the filter, and
@@ -104,6 +108,8 @@ export interface Failed {
 
 export const DONE: CommandResult = Object.freeze({ kind: "done" });
 export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
+/** What a command with a `violation` returns instead of storing its messages. See schemas/rules/violations.ts. */
+export const INVALID_PAYLOAD: CommandResult = Object.freeze({ kind: "failed", code: "invalid_payload" });
 export const UPGRADE_PENDING: CommandResult = Object.freeze({ kind: "failed", code: "upgrade_pending" });
 
 /** The result of a command whose batch missed its `Deadline`. */
@@ -305,10 +311,11 @@ export interface Applied {
   readonly incarnation: number;
   readonly sequence: number;
   /**
-   * Whether the batch of commands was applied. It is skipped if it was applied before ("duplicate"), or if
-   * the same node's previous batch has not been applied yet ("out-of-order").
+   * Whether the batch of commands was applied. It is skipped if it was applied before ("duplicate"), if
+   * the same node's previous batch has not been applied yet ("out-of-order"), or if the schemas have changed since the
+   * node checked it ("outdated").
    */
-  readonly outcome: "applied" | "duplicate" | "out-of-order";
+  readonly outcome: "applied" | "duplicate" | "out-of-order" | "outdated";
   /**
    * Whether the batch of commands reached the Raft log after its deadline. Most kinds of command are then
    * rejected.

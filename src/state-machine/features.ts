@@ -14,6 +14,8 @@ import { PINS } from "./pins/rules/feature.js";
 import { PRESENCE } from "./presence/rules/feature.js";
 import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
+import { SCHEMAS } from "./schemas/rules/feature.js";
+import { checkInvalid } from "./schemas/rules/violations.js";
 import { SESSIONS } from "./sessions/rules/feature.js";
 import { SHARED_SUBSCRIPTIONS } from "./shared-subscriptions/rules/feature.js";
 import type { State } from "./state.js";
@@ -45,6 +47,7 @@ const TABLE = [
   IMPORTS,
   PINS,
   STREAM_KEY,
+  SCHEMAS,
 ] as const;
 
 type Listed = (typeof TABLE)[number];
@@ -101,7 +104,9 @@ export const PUBLISH_RULES: CommandRules<PublishCommand> = TOPICS.commands.publi
 
 export function needsOf(state: State, command: Command): Needs {
   const needs = new Needs();
-  if (command.kind === "publish") PUBLISH_RULES.growth.check(state, command, needs);
+  if (command.violation !== undefined && command.kind !== "open-session")
+    checkInvalid(state, command, command.violation, needs);
+  else if (command.kind === "publish") PUBLISH_RULES.growth.check(state, command, needs);
   else rulesOf(command).growth.check(state, command, needs);
   return needs;
 }

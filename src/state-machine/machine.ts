@@ -181,15 +181,17 @@ export class Machine {
   }
 
   /**
-   * Applies one committed batch of commands. A batch that is a duplicate, or whose predecessor is missing,
-   * changes only the applied index. Messages in the returned effects are views into the batch's payloads.
+   * Applies one committed batch of commands. A batch that is a duplicate, lacks its predecessor or was checked
+   * against other schemas changes only the applied index. Messages in the returned effects are views into the batch's payloads.
    */
   apply(envelope: Envelope, index: number): Applied {
     this.#advance(index);
     const { origin, incarnation, sequence, deadline } = envelope;
     const state = this.#state;
     const followsLate = deadline?.follows === true && state.origins.lastOf(origin).isLate === true;
-    const outcome = state.origins.admit(origin, incarnation, sequence);
+    const isOutdated =
+      (envelope.schemaRevision ?? 0) !== state.schemas.revision && envelope.commands.length > 0;
+    const outcome = isOutdated ? "outdated" : state.origins.admit(origin, incarnation, sequence);
     if (outcome !== "applied") {
       return { origin, incarnation, sequence, outcome, results: NOTHING, effects: NOTHING };
     }

@@ -15,6 +15,7 @@ import type { HookLists, MessageHooks } from "./hooks.js";
 import { PresenceTable } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
 import { RetentionRules } from "./retention/retention-rules.js";
+import { Schemas } from "./schemas/schemas.js";
 import { DiscardedSessions } from "./sessions/discarded-sessions.js";
 import { EndedConnections } from "./sessions/ended-connections.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
@@ -92,6 +93,7 @@ export class State {
   readonly consumers: Consumers;
   readonly presences = new PresenceTable((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
+  readonly schemas = new Schemas();
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
   readonly recordingStart = new RecordingStart();
@@ -212,6 +214,7 @@ export class State {
         this.topics.memoryBytes +
         ACTIVE_TOPIC_BYTES * this.topics.size +
         this.retention.memoryBytes +
+        this.schemas.memoryBytes +
         this.alarms.memory.bytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
       delayMemory: this.delays.memoryBytes + this.delays.reservedBytes,

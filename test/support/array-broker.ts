@@ -83,6 +83,7 @@ export abstract class ArrayBroker extends LocalBroker {
       store,
       brokers,
       submitter: { submit: () => undefined, writes },
+      schemas: new CommandSchemaCheck({ machine }),
       sessions: { listen: () => undefined },
       liveness: { otherNode: () => this.elsewhere },
       eventIds: () => ids,

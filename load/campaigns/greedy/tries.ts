@@ -41,7 +41,7 @@ export const OUT_OF_REACH: readonly string[] = [
   ],
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
-  ...["mute-alarm", "forget-topic", "erase-letters", "set-share"],
+  ...["mute-alarm", "forget-topic", "erase-letters", "set-share", "change-schemas"],
   ...["put-group", "delete-group", "steer-group"],
   // Only the leader reads the backlog of a shared subscription, and writes its dead letters.
   ...["fill-group", "fill-group-letters", "bury-group"],

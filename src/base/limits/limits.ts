@@ -224,6 +224,12 @@ export const limits = Object.freeze({
    * enforces this limit, so changing it requires a new cluster version.
    */
   retentionRulesMax: 1_000,
+  /** The maximum number of schemas. The state machine enforces it too. */
+  schemasMax: 1_000,
+  /** The maximum size of a schema as JSON without white space, which bounds the time that compiling it takes. */
+  schemaBytesMax: 64 * KIB,
+  /** The maximum number of JSON values in a payload that has a schema, which bounds the memory for parsing it. */
+  schemaValuesMax: 250_000,
 
   /**
    * How long a node that is shutting down waits for Raft to commit the disconnection of its MQTT clients. It

@@ -15,11 +15,16 @@ export function packageRoot(): string | null {
 }
 
 /**
- * Returns the source of a worker thread's script, built by build/bundle.js. Call it at startup, because an
+ * Returns the source of a script without imports, built by build/bundle.js. Call it at startup, because an
  * upgrade may remove the files while the node runs.
  */
+export function bundledScript(name: "hash-worker" | "maintenance-worker" | "schema-validator"): Buffer {
+  return readFileSync(join(packageRoot() ?? "", "dist", `${name}.cjs`));
+}
+
+/** Returns the source of a worker thread's script. */
 export function threadProgram(name: "hash" | "maintenance"): string {
-  return readFileSync(join(packageRoot() ?? "", "dist", `${name}-worker.cjs`), "utf8");
+  return bundledScript(`${name}-worker`).toString();
 }
 
 let ownVersion: string | undefined;

@@ -142,6 +142,8 @@ export function withoutReplySecret(text: string): string {
 export const ANY_SUFFIX = "#";
 
 export const DEAD_PREFIX = "$dead/";
+/** The topic for messages that do not match their schema, and whose publishers could not be told. */
+export const DEAD_TOPIC_OF_SCHEMAS = `${DEAD_PREFIX}$schema`;
 
 /**
  * Returns whether a topic's messages may be cached, which is true except for dead-letter topics.
@@ -189,9 +191,11 @@ export function groupOfDeadTopic(topic: string): number | null {
   return number === undefined ? null : Number(number);
 }
 
-/** Returns whether a topic holds the dead letters of a consumer or of a shared subscription. */
+/** Returns whether a topic holds the dead letters of a consumer, of a shared subscription or of schemas. */
 export function isDeadTopic(topic: string): boolean {
-  return consumerOfDeadTopic(topic) !== null || groupOfDeadTopic(topic) !== null;
+  return (
+    topic === DEAD_TOPIC_OF_SCHEMAS || consumerOfDeadTopic(topic) !== null || groupOfDeadTopic(topic) !== null
+  );
 }
 
 /**

@@ -246,7 +246,12 @@ export function allowedWill({ will }: ConnectPacket, id: string, access: ClientA
 export function logDroppedWill(
   client: Parameters<typeof logRefused>[0] & { readonly access: ClientAccess },
   { topic }: Will,
+  schemaFault: string | undefined,
 ): void {
+  if (schemaFault !== undefined) {
+    logRefused(client, "invalid_payload", { detail: schemaFault, topic }, "will_refused");
+    return;
+  }
   const isValid = isTopicName(topic);
   const code = isValid ? "not_authorized" : "invalid_topic";
   const detail = isValid

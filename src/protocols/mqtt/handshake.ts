@@ -326,7 +326,8 @@ function accept(accepted: Accepted): void {
   connection.setHandler(client);
   const { cleanStart } = connect;
   context.connectionLog.arrived(client, { protocol: protocolOf(known), cleanStart, keepAliveSeconds });
-  if (connect.will !== null && session.will === null) logDroppedWill(client, connect.will);
+  if (connect.will !== null && session.will === null)
+    logDroppedWill(client, connect.will, accepted.opened.invalidWill);
   if (connack === null) {
     connection.refuse("packet_too_large", "CONNACK is longer than the client accepts", null);
     return;

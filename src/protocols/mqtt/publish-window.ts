@@ -50,6 +50,8 @@ export interface PublishWindowOwner {
   onSettled(): void;
   /** Called when a packet's command has failed. */
   onFailed(message: ReceivedMessage, failed: Failed): Rejection;
+  /** Called when a message was stored as a dead letter, because it does not match its schema. */
+  onDeadLettered(message: ReceivedMessage, reason: string): void;
 }
 
 export interface SettledPublishes {
@@ -209,6 +211,7 @@ export class PublishWindow {
       packet.ack = typeof rejection === "string" ? null : rejection;
       packet.outcome = typeof rejection === "string" ? rejection : "answered";
     } else {
+      if (result.kind === "dead-lettered") this.#owner.onDeadLettered(packet, result.reason);
       const isNew = (result.kind === "published" || result.kind === "delayed") && !result.replayed;
       packet.outcome = isNew ? "published" : "answered";
     }

@@ -8,6 +8,7 @@ import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
+import type { WhenInvalid } from "../../replica/admission/ledger.js";
 import { submitReply } from "../../services/requests/replies.js";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
@@ -247,6 +248,11 @@ export class MqttPublisher implements PublishWindowOwner {
     return this.#failed(message, { code, detail });
   }
 
+  onDeadLettered({ topic, payloadBytes }: ReceivedMessage, reason: string): void {
+    this.#client.context.metrics.refused("invalid_payload");
+    logRefused(this.#client, "invalid_payload", { detail: reason, topic, payloadBytes }, "publish_refused");
+  }
+
   /** Sends the acknowledgements of the packets whose commands have completed, and updates the metrics. */
   acknowledge(): void {
     const { connection, context } = this.#client;
@@ -373,6 +379,7 @@ export class MqttPublisher implements PublishWindowOwner {
         }
       },
       access.identity,
+      this.#whenInvalid(qos),
     );
     this.#applyBackpressure();
   }
@@ -402,7 +409,13 @@ export class MqttPublisher implements PublishWindowOwner {
     // requester accepts only the first copy.
     if (isReplyTopic(topic))
       submitReply(context, replyCommand(topic, message), settle, access.identity, this.#client.id);
-    else context.broker.submit(this.#commandOf(packet, topic, message, key), settle, access.identity);
+    else
+      context.broker.submit(
+        this.#commandOf(packet, topic, message, key),
+        settle,
+        access.identity,
+        this.#whenInvalid(qos),
+      );
     this.#applyBackpressure();
   }
 
@@ -420,8 +433,14 @@ export class MqttPublisher implements PublishWindowOwner {
       { ...publish, kind: "delay", key, ...timing, expirySeconds, clientId },
       this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
       access.identity,
+      this.#whenInvalid(qos),
     );
     this.#applyBackpressure();
+  }
+
+  /** Only an acknowledgement of MQTT 5 can tell a client that its payload is invalid. */
+  #whenInvalid(qos: number): WhenInvalid {
+    return qos === 0 || this.level === LEVEL_3_1_1 ? "dead-letter" : "refuse";
   }
 
   #permittedTiming(target: DelayedTopic, properties: Uint8Array): DelayTiming | Fault {

@@ -13,6 +13,12 @@ const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 const NO_TOPICS: readonly string[] = Object.freeze([]);
 
 /**
+ * What becomes of a write that does not match its schema. "dead-letter" is for a publisher that cannot be told, and
+ * "accept" for a message that the broker writes on a client's behalf.
+ */
+export type WhenInvalid = "refuse" | "dead-letter" | "accept";
+
+/**
  * The memory, disk space and quota set aside for one command while it awaits its Raft commit. Later commands
  * are checked against what remains, so that a burst cannot exceed a limit.
  */
@@ -43,6 +49,8 @@ export class Reservation {
   demands: readonly Demand[] = NO_DEMANDS;
   /** The names of the topics that the command will create. */
   newTopics: readonly string[] = NO_TOPICS;
+  /** This is kept because the command is checked again if the schemas change before its commit. */
+  whenInvalid: WhenInvalid = "refuse";
 
   constructor(user: string | null) {
     this.user = user;

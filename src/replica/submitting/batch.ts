@@ -17,12 +17,14 @@ export interface Ahead {
 }
 
 /**
- * A finished batch of commands. Its commands never change, because it may be proposed several times and any
- * of those copies may be applied.
+ * A finished batch of commands. It may be proposed several times and any of those copies may be applied, so its commands
+ * change only once the state machine skips all earlier copies (see schema-revision.ts).
  */
 export interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
+  /** The revision of the schemas that `payload` names. */
+  schemaRevision: number;
   /** Whether `payload` has yet to be marked as having outlived a leader (see `markedPayload`). */
   needsOutlivedMark: boolean;
   /** Whether `payload` has yet to be marked as overdue. */

@@ -4,6 +4,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { DurationHistogram } from "../../base/runtime/metrics.js";
 import type { AdmissionControl } from "../admission/admission.js";
 import type { Ledger } from "../admission/ledger.js";
+import type { SchemaCheck } from "./schema-revision.js";
 
 export interface SubmitterOptions {
   /** This node's id. */
@@ -37,6 +38,7 @@ export interface SubmitterOptions {
   readonly recordsPublishers?: () => boolean;
   /** Returns whether the node refuses every write, as when it has no leader. */
   readonly isRefusing?: () => boolean;
+  readonly schemas?: SchemaCheck;
   readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
   /**

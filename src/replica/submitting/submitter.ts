@@ -18,6 +18,7 @@ import { messagesIn, workOf } from "../scheduling/work.js";
 import { WriteScheduler } from "../scheduling/write-scheduler.js";
 import { type Ahead, type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
 import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
+import { checkAgain } from "./schema-revision.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
 /** How long a refused proposal waits before it is tried again. */
@@ -52,6 +53,7 @@ export class Submitter {
   #progressMs = 0;
   #ahead: Ahead = { work: 0, sinceMs: 0 };
   #follows = false;
+  #schemaRevision = 0;
   #openWork = 0;
   #openCausedBytes = 0;
   /** The finished batches that Raft has not accepted yet, oldest first. */
@@ -155,6 +157,10 @@ export class Submitter {
   /** Handles an applied batch. If it came from this submitter, passes the results to its callers in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
+    if (applied.outcome === "outdated") {
+      this.#checkAgain();
+      return;
+    }
     if (applied.sequence > (this.#inFlight[0]?.sequence ?? Number.POSITIVE_INFINITY))
       this.#isOvertaken = true;
     if (applied.sequence > PROBE_SEQUENCE) this.#losses.probeArrived(applied.sequence);
@@ -174,6 +180,18 @@ export class Submitter {
     this.#spacingMs =
       isAlone?.() === false ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax) : null;
     this.#resume();
+  }
+
+  /** Checks the pending commands against the current schemas, and proposes them again if they were outdated. */
+  #checkAgain(): void {
+    const { schemas } = this.#options;
+    if (schemas === undefined) return;
+    if (this.#waiting.length > 0) this.#close();
+    const outdated = [...this.#inFlight, ...this.#closed].filter(
+      (it) => it.schemaRevision !== schemas.revision,
+    );
+    for (const batch of outdated) checkAgain(batch, schemas);
+    if (outdated.length > 0) this.proposeAgain();
   }
 
   /**
@@ -312,7 +330,14 @@ export class Submitter {
     this.#ahead = { work: ledger.work, sinceMs: this.#progressMs };
     const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
     this.#follows = deadline?.follows ?? false;
-    this.#encoder.begin(origin, this.#incarnation, deadline, this.#options.recordsPublishers?.());
+    this.#schemaRevision = this.#options.schemas?.revision ?? 0;
+    this.#encoder.begin(
+      origin,
+      this.#incarnation,
+      deadline,
+      this.#options.recordsPublishers?.(),
+      this.#schemaRevision,
+    );
   }
 
   #deadline(): Deadline {
@@ -331,6 +356,7 @@ export class Submitter {
     this.#closed.push({
       sequence: this.#sequence,
       payload,
+      schemaRevision: this.#schemaRevision,
       needsOutlivedMark: false,
       needsOverdueMark: false,
       waiting: this.#waiting,

@@ -1,5 +1,7 @@
 /** Defines the read-only view of a pending delayed publish that the protocol servers use. */
+
 import type { AccessRules } from "../../base/access/rules.js";
+import type { OutgoingMessage } from "../message.js";
 import type { Schedule } from "./commands.js";
 
 /**
@@ -27,6 +29,8 @@ export interface DelayedView {
   readonly count: number;
   readonly payloadBytes: number;
   readonly schedule?: Schedule | undefined;
+  /** Decodes the messages that are to be published. */
+  messages(): readonly OutgoingMessage[];
   /** Returns whether it is pending, and was sent before authentication was enabled. See owners.ts. */
   hasNoOwner(): boolean;
   /** Returns whether removing its user cancels it, which is so if the user had logged in with a password. */

@@ -6,6 +6,7 @@ import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js"
 import { DueTimes } from "../due-times.js";
 import { INLINE_BYTES_MAX } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
+import type { OutgoingMessage } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
@@ -137,6 +138,10 @@ export class PendingPublish implements DelayedView {
     // A will message that waits for disk space is not a delayed message of its client.
     const mayWait = permissions.mayDelay || this.key === willKeyOf(clientId);
     return mayWait && permissions.mayWrite(this.topic, clientId) && !access.isRevoked(identity);
+  }
+
+  messages(): readonly OutgoingMessage[] {
+    return this.dueMs === 0 ? [] : decodeBody(this.body, 0).messages;
   }
 
   hasNoOwner(): boolean {

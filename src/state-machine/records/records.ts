@@ -108,10 +108,10 @@ export const META_KEY = "m";
  * The key prefixes of numbered records: presences (v), consumers (c), delayed publishes (d), topics (t),
  * removed empty topics (e) and the hashes of their names (f), retained messages (r), idempotency keys (i),
  * sessions (s) and their progress (p), shared subscriptions (g) with their members (m) and backlog chunks
- * (q), retention rules (k), alarms (w) and discarded sessions (x).
+ * (q), retention rules (k), alarms (w), discarded sessions (x) and schemas (z).
  */
 export type NumberedKind =
-  "v" | "c" | "d" | "t" | "e" | "f" | "r" | "i" | "s" | "p" | "g" | "m" | "q" | "k" | "w" | "x";
+  "v" | "c" | "d" | "t" | "e" | "f" | "r" | "i" | "s" | "p" | "g" | "m" | "q" | "k" | "w" | "x" | "z";
 
 /**
  * The number of base-36 digits in a record key, enough for about 2.8 * 10^12 numbers. The fixed width makes

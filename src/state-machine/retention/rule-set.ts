@@ -3,6 +3,7 @@
  * same set from start to end.
  */
 import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
+import { specificityOf } from "../../base/topic-names/specificity.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { RetentionRule } from "./commands.js";
 import { IMPORT_RULE } from "./import-budget.js";
@@ -44,7 +45,7 @@ export class RuleSet {
   constructor(rules: Iterable<RetentionRule>) {
     this.all = [...rules].sort((a, b) => (a.filter < b.filter ? -1 : 1));
     for (const rule of this.all)
-      this.#trie.add(rule.filter, { set: this.#none.set, rule, rank: rankOf(rule.filter) });
+      this.#trie.add(rule.filter, { set: this.#none.set, rule, rank: specificityOf(rule.filter) });
   }
 
   /** Returns the rules that match a topic name, most specific first. */
@@ -63,15 +64,4 @@ export class RuleSet {
     const matched = isImportedTopic(name) ? IMPORT_RULE.filter.replace("/#", "") : name;
     return [...this.#trie.match(matched)].sort((a, b) => (a.rank < b.rank ? -1 : 1));
   }
-}
-
-/**
- * Returns a sort key that puts more specific filters first. The first level that differs decides: a literal
- * name comes before `+`, and `+` before `#`. Two filters that match the same topic never have the same key.
- */
-function rankOf(filter: string): string {
-  return filter
-    .split("/")
-    .map((level) => (level === "#" ? 2 : level === "+" ? 1 : 0))
-    .join("");
 }

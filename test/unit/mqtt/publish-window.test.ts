@@ -33,6 +33,7 @@ function create(
     onSettled: () => {
       asked += 1;
     },
+    onDeadLettered: () => undefined,
     onFailed: ({ packetId }, { code }) => {
       refused.push([packetId, code]);
       return typeof answer === "function" ? answer() : (answer ?? "refused");

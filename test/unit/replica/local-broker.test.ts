@@ -38,6 +38,7 @@ class Home {
     const { driver, store } = this;
     this.broker = new LocalBroker({
       scheduler: systemScheduler,
+      schemas: { revision: 0, checked: (command) => command },
       replica: {
         accessEvents: new AccessEvents(),
         get machine() {

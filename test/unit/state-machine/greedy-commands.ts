@@ -193,6 +193,11 @@ export class Greedy {
       kind: "change-access",
       changes: many(20, () => ({ op: "grant", to: "other", right: "read", filter: `x/${this.#next()}` })),
     }),
+    "change-schemas": () => ({
+      kind: "change-schemas",
+      set: [{ filter: `checked/${this.#next()}`, text: JSON.stringify({ title: "x".repeat(100) }) }],
+      remove: [],
+    }),
     "set-retention": () => ({
       kind: "set-retention",
       rule: { filter: `r/${this.#next()}`, bytes: 1e9, whenFull: "refuse" },

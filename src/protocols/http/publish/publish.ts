@@ -352,14 +352,18 @@ export class PublishRoute {
       // because the socket may have closed by then, and a closed socket has no address.
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(identity.user, address).received(messages.length, payloadBytes);
+      let isAwaited = target.acknowledged;
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
       else {
         const write = commandOf(command, exchange, identity, this.#context);
-        const done = (result: CommandResult): void => this.#done(exchange, identity, payloadBytes, result);
+        // A client that asked for no acknowledgement still has to learn that its payload is invalid.
+        isAwaited ||= !this.#context.broker.matchesSchemas(write, identity);
+        const done = (result: CommandResult): void =>
+          this.#done(exchange, identity, payloadBytes, result, isAwaited);
         if (write.kind === "reply") submitReply(this.#context, write, done, identity);
-        else this.#context.broker.submit(write, done, identity);
+        else this.#context.broker.submit(write, done, identity, isAwaited ? "refuse" : "dead-letter");
       }
-      if (target.acknowledged || response.headersSent) return;
+      if (isAwaited || response.headersSent) return;
       this.#send(exchange, 202, "", false);
     } catch (error) {
       refuse(this.#context, exchange.response, this.#problemOf(error));
@@ -391,7 +395,13 @@ export class PublishRoute {
     });
   }
 
-  #done(exchange: Exchange, identity: Identity, payloadBytes: number, result: CommandResult): void {
+  #done(
+    exchange: Exchange,
+    identity: Identity,
+    payloadBytes: number,
+    result: CommandResult,
+    isAwaited: boolean,
+  ): void {
     if (result.kind === "failed") {
       const { code, detail, unmet } = result;
       const { broker } = this.#context;
@@ -406,7 +416,7 @@ export class PublishRoute {
       this.#context.metrics.messagesIn.inc(result.count);
       this.#context.metrics.bytesIn.inc(payloadBytes);
     }
-    if (!exchange.head.target.acknowledged) return;
+    if (!isAwaited) return;
     const { target, isBatch, contentType } = exchange.head;
     const form = contentType === RECORDS_TYPE ? "records" : isBatch ? "lines" : "message";
     const text = responseText(this.#context, identity, target, form, result);

@@ -3,6 +3,7 @@ import { isAscii } from "node:buffer";
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { asError } from "../../../../common/errors.js";
+import { endOfString } from "../../../../common/json-text.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
 import { upToFirstFault } from "./first-fault.js";
@@ -76,19 +77,6 @@ export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES
     if (objects > entries.max || values > valuesMax) throw entries.refusal();
   }
   return { objects, values, characters };
-}
-
-/**
- * Returns the index of the quote that closes the JSON string opened at `start`, or the text's length if there
- * is none.
- */
-function endOfString(text: string, start: number): number {
-  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
-    let backslashes = 0;
-    while (text[at - backslashes - 1] === "\\") backslashes += 1;
-    if (backslashes % 2 === 0) return at;
-  }
-  return text.length;
 }
 
 /**

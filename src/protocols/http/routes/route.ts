@@ -52,6 +52,7 @@ import type { RequestQueue } from "../request-queue.js";
 import { ResponseText } from "../response-text.js";
 import type { StreamFormats } from "../stream/stream-formats.js";
 import type { EventStreams } from "../stream/streams.js";
+import type { PatchTurns } from "../transactions/patch-turns.js";
 import type { LastValues } from "../tree/last-values.js";
 import type { Selections } from "../tree/selections.js";
 import type { Ranking } from "./ranking.js";
@@ -63,6 +64,7 @@ export interface RouteContext extends HttpContext {
   readonly streamFormats: StreamFormats;
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
+  readonly patchTurns: PatchTurns;
   readonly backups: { running: number };
   /** The queue that limits this route's concurrent requests, or `null` if the route has no such limit. */
   readonly turns: RequestQueue | null;

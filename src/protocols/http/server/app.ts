@@ -67,6 +67,7 @@ import { countRemovalsRoute } from "../routes/removals.js";
 import { retentionRoutes } from "../routes/retention.js";
 import { revocationRoutes } from "../routes/revocations.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
+import { schemaRoutes } from "../routes/schemas.js";
 import { seriesRoutes } from "../routes/series.js";
 import { sessionRoutes } from "../routes/sessions.js";
 import { shareRoutes } from "../routes/shares.js";
@@ -78,6 +79,7 @@ import { treeRoutes } from "../routes/tree.js";
 import { assertNoUndeclaredInput, ignoresIdempotencyKey } from "../routes/undeclared-input.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
+import { PatchTurns } from "../transactions/patch-turns.js";
 import { pinRoutes } from "../transactions/pins.js";
 import { retainedRoutes } from "../transactions/retained.js";
 import { transactionRoute } from "../transactions/transactions.js";
@@ -107,6 +109,7 @@ const ROUTES: readonly Route[] = [
   deleteTopicsRoute,
   countRemovalsRoute,
   ...retentionRoutes,
+  ...schemaRoutes,
   ...alarmRoutes,
   ...historyRoutes.map(atEdgesToo),
   ...retainedRoutes.map(atEdgesToo),
@@ -407,6 +410,7 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     tree: { selections: new Selections(broker.topics, clock), values: new LastValues(broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
+    patchTurns: new PatchTurns(clock),
     timeIndex: new TimeIndex(broker),
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // Set how many reads of stored messages may run at once while the publish rate is high. Normally it is

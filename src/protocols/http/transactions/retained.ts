@@ -152,7 +152,7 @@ async function patch(
   reply: FastifyReply,
   context: RouteContext,
 ): Promise<unknown> {
-  const { broker, gate } = context;
+  const { broker, gate, patchTurns } = context;
   const target = publishTargetOf(raw.url ?? "");
   if (target.delay !== null) throw invalid("a patch cannot be delayed");
   const payload = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
@@ -163,14 +163,12 @@ async function patch(
   await withinRate(context, identity, 1, bytes);
   const work = async (): Promise<string> => {
     assertPatch(context, raw, payload);
-    assertMet(gate, identity, "write", target.name);
-    assertMet(gate, identity, "read", target.name);
-    const result = await commitTransaction(
-      context,
-      reply,
-      identity,
-      patchCommand(context, raw, identity, target, payload),
-    );
+    const command = patchCommand(context, raw, identity, target, payload);
+    const result = await patchTurns.run(command, broker.state.schemas.of(target.name) !== undefined, () => {
+      assertMet(gate, identity, "write", target.name);
+      assertMet(gate, identity, "read", target.name);
+      return commitTransaction(context, reply, identity, command);
+    });
     if (result.kind === "failed") throw errorOf(broker, result, target.name);
     reply.type(JSON_TYPE).header("ETag", `"${broker.eventId(result.firstPosition)}"`);
     return recordOf(broker, result);
@@ -315,6 +313,7 @@ export const retainedRoutes: readonly Route[] = [
       "topic_not_found",
       "precondition_failed",
       "retained_not_json",
+      "invalid_payload",
       "idempotency_conflict",
       "unsupported_media_type",
       "too_many_topics",

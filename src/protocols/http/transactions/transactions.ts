@@ -152,6 +152,7 @@ export const transactionRoute: Route = route({
     "consumer_pushed",
     "idempotency_conflict",
     "batch_too_large",
+    "invalid_payload",
     "too_many_topics",
     "retained_full",
     "retention_full",

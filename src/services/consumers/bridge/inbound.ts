@@ -128,7 +128,7 @@ export class Inbound {
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, topic, message);
     if (command === null) this.#done(waiting);
-    else parts.broker.submit(command, (result) => this.#onResult(waiting, result));
+    else parts.broker.submit(command, (result) => this.#onResult(waiting, result), undefined, "dead-letter");
     const bytes = message !== null && "payload" in message ? message.payload.length : 0;
     this.#isWaitingForTurn ||= !parts.broker.writes.take(this.#sender, workOf(bytes));
     this.#controlFlow();
@@ -204,7 +204,8 @@ export class Inbound {
       // 0, so reconnecting would not bring it back. Keep receiving, since other topics may still have room.
       this.#report("refused", describeRejectedMessage(waiting.onceTo, cause));
     }
-    waiting.isRejected = result.kind !== "published" && this.#isPermitted(waiting.topic);
+    const isStored = result.kind === "published" || result.kind === "dead-lettered";
+    waiting.isRejected = !isStored && this.#isPermitted(waiting.topic);
     this.#done(waiting);
     this.#controlFlowSoon();
   }

@@ -66,6 +66,10 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   protocol_violation: ["it broke a rule of MQTT", "Update or correct its MQTT library."],
   packet_too_large: ["a packet was too large", "Send smaller packets, or raise `--max-payload-bytes`."],
   payload_too_large: ["the payload is too large", "Send less, or raise `--max-payload-bytes`."],
+  invalid_payload: [
+    "the payload does not match the schema of its topic",
+    "Correct the client, or change the schema with `jangada schema set`. Messages whose publisher cannot be told are kept in `$dead/$schema`.",
+  ],
   connect_timeout: ["its CONNECT packet did not arrive in time", "Check the network of the device."],
   left_early: [
     "it closed the connection before the node had responded",
@@ -129,6 +133,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
  * these, the explanation also quotes the error's detail text.
  */
 const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
+  "invalid_payload",
   "login_failed",
   "malformed_packet",
   "protocol_violation",

@@ -17,6 +17,7 @@ import {
   type CommandResult,
   DONE,
   type EffectList,
+  INVALID_PAYLOAD,
   isSameOwner,
   ownerOf,
   type SessionOwner,
@@ -24,6 +25,7 @@ import {
 } from "../../effects.js";
 import type { CommandRules } from "../../feature.js";
 import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.js";
+import type { Checked } from "../../schemas/commands.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { applyDelete } from "../../topics/rules/topic-commands.js";
@@ -324,7 +326,7 @@ export function applyBury(
 export function applyReceive(
   state: State,
   consumer: ConsumerState,
-  command: ReceiveCommand,
+  command: ReceiveCommand & Checked,
   origin: SessionOwner,
   effects: EffectList,
 ): CommandResult {
@@ -342,6 +344,10 @@ export function applyReceive(
   // message 2, and the resent message 1 would then be stored out of order.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
+  if (command.violation !== undefined) {
+    refuse(command.violation.reason);
+    return INVALID_PAYLOAD;
+  }
   let result = applyPublish(state, bridgePublishOf(command, consumer.name), effects);
   if (result.kind === "failed" && result.code === "retained_full") {
     consumer.note(NOT_RETAINED, state.timeMs);

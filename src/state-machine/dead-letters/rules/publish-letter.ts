@@ -9,11 +9,13 @@ import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import type { Letter } from "../letter-format.js";
 
+/** `onBehalfOf` is the user whose disk quota the letter counts against. */
 export function publishLetter(
   state: State,
   topic: string,
   letter: Letter,
   effects: EffectList,
+  onBehalfOf = "",
 ): CommandResult {
   if (state.topics.byName(topic) === undefined) {
     if (!topicsFit(state, [topic])) return { kind: "failed", code: "too_many_topics" };
@@ -31,6 +33,7 @@ export function publishLetter(
       receipt: null,
       publisher: letter.publisher ?? null,
       isBrokerInitiated: true,
+      onBehalfOf,
     },
     effects,
   );

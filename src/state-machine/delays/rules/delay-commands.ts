@@ -12,10 +12,18 @@ import {
   SAFE_ACCESS_SINCE,
   SCHEDULES_SINCE,
 } from "../../cluster-version.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import {
+  type CommandResult,
+  DISPLACED,
+  DONE,
+  type EffectList,
+  INVALID_PAYLOAD,
+  UPGRADE_PENDING,
+} from "../../effects.js";
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import { clientPublisher } from "../../publisher.js";
+import type { Checked } from "../../schemas/commands.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { checkCapacity } from "../../topics/rules/capacity.js";
@@ -56,13 +64,14 @@ export function applyDelay(state: State, command: DelayWithActor, effects: Effec
   return withReceipt(state, command, effects, delay);
 }
 
-function delay(state: State, command: DelayWithActor): CommandResult {
+function delay(state: State, command: DelayWithActor & Checked): CommandResult {
   const { topic, key, idempotency } = command;
   const first = originalDelayResult(state, command);
   if (first !== undefined) {
     if (first.digest !== idempotency?.digest) return { kind: "failed", code: "idempotency_conflict" };
     return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
   }
+  if (command.violation !== undefined) return INVALID_PAYLOAD;
   const needs = new Needs();
   checkDelay(state, command, needs);
   const refusal = checkCapacity(state, needs);

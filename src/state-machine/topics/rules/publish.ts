@@ -12,6 +12,7 @@ import {
   DISPLACED,
   DONE,
   type EffectList,
+  INVALID_PAYLOAD,
   type Published,
 } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
@@ -19,6 +20,7 @@ import { bodyBytes, storedMessage } from "../../message.js";
 import { Needs, type TopicWrite } from "../../needs.js";
 import { publisherBytes } from "../../publisher.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
+import type { Checked } from "../../schemas/commands.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { PublishCommand } from "../commands.js";
@@ -36,6 +38,7 @@ const RECORD_BYTES = 16;
 
 export type Publishing = PublishCommand &
   Charged &
+  Checked &
   Attributed &
   Pick<TopicWrite, "isBrokerInitiated"> & { readonly isWill?: boolean };
 
@@ -118,6 +121,7 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);
     if (first !== undefined) return repeated(name, first, idempotency.digest);
   }
+  if (command.violation !== undefined) return INVALID_PAYLOAD;
   // Skip the limit checks in the common case, which creates neither a topic nor a retained message.
   if (topic !== undefined && lastRetained(messages) === undefined)
     return storePublish(state, command, effects, topic);

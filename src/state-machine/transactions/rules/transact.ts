@@ -12,12 +12,14 @@ import {
   DISPLACED,
   type EffectList,
   type Failed,
+  INVALID_PAYLOAD,
   UPGRADE_PENDING,
 } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
 import { Needs } from "../../needs.js";
 import { clientPublisher } from "../../publisher.js";
 import { applyReply } from "../../requests/rules/feature.js";
+import type { Checked } from "../../schemas/commands.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { checkCapacity } from "../../topics/rules/capacity.js";
@@ -43,7 +45,7 @@ export function applyTransaction(
 
 function transact(
   state: State,
-  command: TransactionWithActor,
+  command: TransactionWithActor & Checked,
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
@@ -59,6 +61,7 @@ function transact(
   }
   const unmet = firstUnmet(state, command);
   if (unmet !== null) return unmet;
+  if (command.violation !== undefined) return INVALID_PAYLOAD;
   const stored: Write[] = [];
   for (const write of writes) {
     const resolved = isReply(write) ? write : resolve(state, write, effects, chargedUser(state, command));

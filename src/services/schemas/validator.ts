@@ -1,0 +1,177 @@
+/**
+ * Compiles JSON Schemas with Ajv, and words their errors. The build makes a script of its own from this file
+ * (validators.ts), so that a node without schemas does not load the libraries.
+ */
+
+import { Ajv, type ErrorObject, type Options, type ValidateFunction } from "ajv";
+import { Ajv2019 } from "ajv/dist/2019.js";
+import { Ajv2020 } from "ajv/dist/2020.js";
+import { countSteps, linearPattern, TooMuchWork, work } from "./work-limit.js";
+
+/** The steps that a validation may take. It subtracts those that it has used. */
+export interface Allowance {
+  steps: number;
+}
+
+/** Returns what is wrong with a value, or `null` if it is valid. */
+export type Validator = (value: unknown, allowance: Allowance) => string | null;
+
+export interface Compiled {
+  readonly validate: Validator;
+  /** Describes the parts of the schema that have no effect, such as a misspelt keyword. */
+  readonly warnings: readonly string[];
+}
+
+const NEWEST_DIALECT = "json-schema.org/draft/2020-12/schema";
+const DIALECTS = new Map<string, new (options: Options) => Ajv>([
+  [NEWEST_DIALECT, Ajv2020],
+  ["json-schema.org/draft/2019-09/schema", Ajv2019],
+  ["json-schema.org/draft-07/schema", Ajv],
+]);
+
+const OPTIONS: Options = {
+  strict: false,
+  strictSchema: "log",
+  strictNumbers: true,
+  ownProperties: true,
+  validateFormats: false,
+  validateSchema: false,
+  // Without a tolerance, 0.3 would not be a multiple of 0.1.
+  multipleOfPrecision: 9,
+  // These keep the generated code in proportion to the schema.
+  inlineRefs: false,
+  loopEnum: 20,
+  loopRequired: 20,
+  code: { regExp: linearPattern, optimize: false },
+};
+
+const TOO_MUCH_WORK =
+  "checking the payload takes too much work; send smaller payloads, or simplify the schema";
+const TOO_DEEP = "the payload is nested too deeply to be checked";
+const FIELD_LENGTH_MAX = 120;
+const ALTERNATIVES_MAX = 3;
+
+/** Compiles schemas that do not know of each other. Ajv keeps a part of each until this object is dropped. */
+export class Compiler {
+  readonly #byDialect = new Map<string, Ajv>();
+  #warnings = new Set<string>();
+
+  /** Compiles a schema. Throws an `Error` that says why it cannot be used. No reference is ever fetched. */
+  compile(text: string): Compiled {
+    const { $schema, schema } = parseSchema(text);
+    const ajv = this.#ajvFor($schema);
+    this.#warnings = new Set();
+    try {
+      const validate = ajv.compile(schema);
+      return {
+        validate: (value, allowance) => faultOf(validate, value, allowance),
+        warnings: [...this.#warnings],
+      };
+    } catch (error) {
+      if (error instanceof RangeError) throw new Error("it is nested too deeply, or has too many properties");
+      if (!(error instanceof Ajv.MissingRefError)) throw error;
+      const reference = JSON.stringify(error.missingRef);
+      throw new Error(
+        `the $ref ${reference} is not in the schema, and a node fetches none; copy it into $defs`,
+      );
+    } finally {
+      ajv.removeSchema();
+    }
+  }
+
+  /** Throws an `Error` unless the text is a schema by the rules of its dialect. */
+  assertSchema(text: string): void {
+    const { $schema, schema } = parseSchema(text);
+    const ajv = this.#ajvFor($schema);
+    work.stepsLeft = Number.POSITIVE_INFINITY;
+    if (ajv.validateSchema(schema) !== true)
+      throw new Error(describe(ajv.errors?.slice(0, 1) ?? [], "the schema"));
+  }
+
+  #ajvFor($schema: unknown): Ajv {
+    const dialect = $schema === undefined ? NEWEST_DIALECT : String($schema).replace(/^https?:\/\/|#$/g, "");
+    const known = this.#byDialect.get(dialect);
+    if (known !== undefined) return known;
+    const Dialect = DIALECTS.get(dialect);
+    if (Dialect === undefined)
+      throw new Error(
+        `its $schema must name draft 2020-12, 2019-09 or 7, and not ${JSON.stringify($schema)}`,
+      );
+    const warn = (warning: unknown): void =>
+      void this.#warnings.add(String(warning).replace("strict mode: ", ""));
+    const ajv = new Dialect({ ...OPTIONS, logger: { log: warn, warn, error: warn } });
+    countSteps(ajv);
+    this.#byDialect.set(dialect, ajv);
+    return ajv;
+  }
+}
+
+function parseSchema(text: string): { readonly $schema?: unknown; readonly schema: object | boolean } {
+  const given: unknown = JSON.parse(text);
+  if (typeof given === "boolean") return { schema: given };
+  if (!(given instanceof Object) || Array.isArray(given))
+    throw new Error("a schema is an object, true or false");
+  // Ajv's own keyword `$async` would make the validator return a promise, which looks like a success.
+  const { $schema, $async: _, ...schema } = given as Record<string, unknown>;
+  return { $schema, schema };
+}
+
+function faultOf(validate: ValidateFunction, value: unknown, allowance: Allowance): string | null {
+  work.stepsLeft = allowance.steps;
+  try {
+    return validate(value) ? null : describe(validate.errors ?? [], "the payload");
+  } catch (error) {
+    if (error instanceof TooMuchWork) return TOO_MUCH_WORK;
+    if (error instanceof RangeError) return TOO_DEEP;
+    throw error;
+  } finally {
+    allowance.steps = Math.max(0, work.stepsLeft);
+    validate.errors = null;
+  }
+}
+
+/**
+ * Words Ajv's errors. Validation stops at the first fault, so there are several only if a value has failed each of some
+ * alternatives. The last error then comes from the keyword that lists them.
+ */
+function describe(errors: readonly ErrorObject[], whole: string): string {
+  const last = errors.at(-1);
+  if (last === undefined) return `${whole} is not valid`;
+  if (errors.length === 1 || !["anyOf", "oneOf"].includes(last.keyword) || last.params["passingSchemas"])
+    return describeOne(last.keyword === "if" ? (errors[0] ?? last) : last, whole);
+  const alternatives = new Set(
+    errors
+      .slice(0, -1)
+      .slice(0, 50)
+      .map((error) => describeOne(error, whole)),
+  );
+  const shown = [...alternatives].slice(0, ALTERNATIVES_MAX);
+  return (
+    shown.join(", or ") + (alternatives.size > shown.length ? ", or another alternative must match" : "")
+  );
+}
+
+/** Words one error. It names fields and what the schema wants, but never quotes a value of the payload. */
+function describeOne({ instancePath, keyword, params, message }: ErrorObject, whole: string): string {
+  const { missingProperty, additionalProperty, unevaluatedProperty, propertyName } = params;
+  const path = instancePath
+    .split("/")
+    .slice(1)
+    .map((key) => key.replaceAll("~1", "/").replaceAll("~0", "~"));
+  const field = (...more: string[]): string =>
+    path.length + more.length === 0 ? whole : JSON.stringify(shortened([...path, ...more].join(".")));
+  if (missingProperty !== undefined) return `${field(missingProperty)} is missing`;
+  const forbidden = additionalProperty ?? unevaluatedProperty ?? propertyName;
+  if (forbidden !== undefined) return `${field(forbidden)} is not allowed`;
+  if (keyword === "false schema") return `${field()} is not allowed`;
+  if (keyword === "const") return `${field()} must be ${shortened(JSON.stringify(params["allowedValue"]))}`;
+  if (keyword === "enum")
+    return `${field()} must be one of ${shortened(JSON.stringify(params["allowedValues"]))}`;
+  return `${field()} ${shortened(message ?? "is not valid").replace("NOT", "not")}`;
+}
+
+/** Also replaces backticks, which mark our own commands in the texts for operators. */
+function shortened(text: string): string {
+  const start = text.length <= FIELD_LENGTH_MAX ? text : `${text.slice(0, FIELD_LENGTH_MAX)}...`;
+  return start.toWellFormed().replaceAll("`", "'");
+}

@@ -1,0 +1,139 @@
+/**
+ * Bounds the work of validating a payload. Work is counted in steps rather than timed, so that a payload gets the same
+ * result on every node, however slow or busy that is.
+ */
+
+import { _, type Ajv, type Code, type KeywordCxt } from "ajv";
+import names from "ajv/dist/compile/names.js";
+import { RE2JS } from "re2js";
+import { stringify } from "safe-stable-stringify";
+
+/** Ends a validation that has used all its steps. */
+export class TooMuchWork extends Error {}
+
+/** The steps that the current validation may still take. */
+export const work = { stepsLeft: 0 };
+
+function spend(steps: number): void {
+  work.stepsLeft -= steps;
+  if (work.stepsLeft < 0) throw new TooMuchWork();
+}
+
+/** The steps for following a reference or visiting a property, which take far longer than visiting an item. */
+const CALL_STEPS = 32;
+/** The instructions of a regular expression that one step pays for, for each character of the text. */
+const INSTRUCTIONS_PER_STEP = 4;
+const PATTERN_INSTRUCTIONS_MAX = 1_000;
+/** Each pattern caches up to 8 MB of states. Emptying all caches after this many steps bounds their total. */
+const CACHED_STEPS_MAX = 4_000_000;
+
+/** The keywords that visit each property, item or character of the value. */
+const VISITING = [
+  ...["items", "additionalItems", "contains", "unevaluatedItems", "minLength", "maxLength"],
+  ...["additionalProperties", "patternProperties", "propertyNames", "unevaluatedProperties"],
+  ...["minProperties", "maxProperties"],
+];
+/** The keywords that go through a list in the schema. */
+const LISTING = [
+  ...["allOf", "anyOf", "oneOf", "prefixItems", "properties", "required", "enum"],
+  ...["dependencies", "dependentRequired", "dependentSchemas"],
+];
+const NESTING = ["not", "if"];
+const REFERRING = ["$ref", "$dynamicRef", "$recursiveRef"];
+
+function sizeOf(value: unknown): number {
+  if (typeof value === "string" || Array.isArray(value)) return value.length;
+  return value instanceof Object ? CALL_STEPS * Object.keys(value).length : 0;
+}
+
+/**
+ * Makes the validators that `ajv` compiles count their steps. Only the keywords that loop or nest have to, because each
+ * of the others runs at most once for one of those steps.
+ */
+export function countSteps(ajv: Ajv): void {
+  const charge = (keywords: readonly string[], stepsOf: (context: KeywordCxt) => Code | number): void => {
+    for (const keyword of keywords) {
+      const definition = ajv.getKeyword(keyword);
+      if (typeof definition === "boolean" || !("code" in definition)) continue;
+      const { code } = definition;
+      definition.code = (context, ruleType) => {
+        const { gen } = context;
+        gen.code(_`${gen.scopeValue("func", { ref: spend })}(${stepsOf(context)})`);
+        code(context, ruleType);
+      };
+    }
+  };
+  const ofValue = ({ gen, data }: KeywordCxt): Code => _`${gen.scopeValue("func", { ref: sizeOf })}(${data})`;
+  charge(VISITING, ofValue);
+  charge(LISTING, ({ schema }) => 4 * Object.keys(schema).length);
+  charge(NESTING, () => 4);
+  // A reference that fails copies the list of errors so far.
+  charge(REFERRING, () => _`${CALL_STEPS} + ${names.default.errors}`);
+  // Comparing the value with an object lists the value's keys.
+  charge(["const", "enum"], (context) => {
+    const objects = (context.keyword === "enum" ? context.schema : [context.schema]).filter(isObject);
+    return objects.length === 0
+      ? 0
+      : _`${JSON.stringify(objects).length} + ${objects.length} * ${ofValue(context)}`;
+  });
+  // Ajv's own keyword compares each pair of objects.
+  ajv.removeKeyword("uniqueItems").addKeyword({
+    keyword: "uniqueItems",
+    type: "array",
+    schemaType: "boolean",
+    errors: false,
+    error: { message: "must NOT have duplicate items" },
+    validate: (isWanted: boolean, items: readonly unknown[]) => !isWanted || areUnique(items),
+  });
+}
+
+const isObject = (value: unknown): boolean => value instanceof Object;
+
+function areUnique(items: readonly unknown[]): boolean {
+  const texts = items.map((item) => stringify(item) ?? "");
+  spend(texts.reduce((steps, text) => steps + CALL_STEPS + text.length, 0));
+  return new Set(texts).size === items.length;
+}
+
+const cached = { patterns: new Set<RE2JS>(), steps: 0 };
+
+/** Compiles a pattern for RE2, which needs linear time where JavaScript's own engine can need exponential time. */
+export const linearPattern = Object.assign(
+  (source: string) => {
+    const pattern = compilePattern(source);
+    const stepsPerCharacter = Math.ceil(pattern.programSize() / INSTRUCTIONS_PER_STEP);
+    return {
+      // Ajv tells patterns apart by this text.
+      toString: () => source,
+      test(text: string): boolean {
+        const steps = CALL_STEPS + stepsPerCharacter * text.length;
+        spend(steps);
+        cached.patterns.add(pattern);
+        cached.steps += steps;
+        const matches = pattern.test(text);
+        if (cached.steps > CACHED_STEPS_MAX) emptyCaches();
+        return matches;
+      },
+    };
+  },
+  { code: "linearPattern" },
+);
+
+function emptyCaches(): void {
+  for (const pattern of cached.patterns) pattern.reset();
+  cached.patterns.clear();
+  cached.steps = 0;
+}
+
+function compilePattern(source: string): RE2JS {
+  const named = `the pattern ${JSON.stringify(source.slice(0, 200))}`;
+  let pattern: RE2JS;
+  try {
+    pattern = RE2JS.compile(RE2JS.translateRegExp(source));
+  } catch (error) {
+    const cause = error instanceof Error ? error.message.slice(0, 200) : "";
+    throw new Error(`${named} must be valid for RE2, which has no lookarounds or backreferences (${cause})`);
+  }
+  if (pattern.programSize() <= PATTERN_INSTRUCTIONS_MAX) return pattern;
+  throw new Error(`${named} is too large; replace long repetitions with minLength and maxLength`);
+}
