@@ -9,6 +9,7 @@ import { EventIds } from "../../src/replica/reading/event-id.js";
 import type { Done } from "../../src/replica/submitting/batch.js";
 import { topicsOf } from "../../src/replica/topic-directory.js";
 import { RuleKeeper } from "../../src/services/retention/rule-keeper.js";
+import { CommandSchemaCheck } from "../../src/services/schemas/schema-check.js";
 import type { Command } from "../../src/state-machine/command.js";
 import type { Effect } from "../../src/state-machine/effects.js";
 import type { Machine } from "../../src/state-machine/machine.js";

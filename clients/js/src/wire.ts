@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 307d1a1bb598764cca1123737d7d4dbd03643a4312fb7b2c752a228f2e36b259
+ * Hash of the schemas and these types: 736fa7685dafab99f8e029eec3d0f19875a670bda8fc4ab8ca8af52025968fe9
  */
 export interface components {
     schemas: {
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "last_administrator" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "last_administrator" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "invalid_payload" | "invalid_schema" | "schema_not_found" | "too_many_schemas" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -554,6 +554,58 @@ export interface components {
             readonly topic: string;
             /** The other rules that match, the most specific first. */
             readonly overridden: readonly components["schemas"]["RetentionRule"][];
+        };
+        readonly TopicSchemas: {
+            readonly schemas: readonly components["schemas"]["TopicSchema"][];
+        };
+        readonly TopicSchema: {
+            readonly filter: string;
+            readonly schema: components["schemas"]["JsonSchema"];
+            /** The number of invalid publishes and wills since this schema was set. */
+            readonly refused: number;
+            /** Null if there was none, or if its topic is denied to the client. */
+            readonly lastRefusal: components["schemas"]["SchemaRefusal"] | null;
+        };
+        /** A JSON Schema of draft 2020-12, or of the draft that its `$schema` names: 2019-09 or 7. */
+        readonly JsonSchema: unknown;
+        readonly SchemaRefusal: {
+            /** A Unix timestamp in milliseconds. */
+            readonly at: number;
+            readonly topic: string;
+            /** Names the field and what is wrong with it. */
+            readonly reason: string;
+            readonly user?: string;
+            /** The MQTT client id. */
+            readonly clientId?: string;
+            readonly bridge?: string;
+        };
+        readonly SchemaChange: {
+            /** The filters whose schemas are new or different. */
+            readonly changed: readonly string[];
+            /** The parts of a schema that have no effect, such as a misspelt keyword. */
+            readonly warnings: readonly string[];
+        };
+        readonly NewSchemas: {
+            readonly schemas: readonly {
+                readonly filter: string;
+                readonly schema: components["schemas"]["JsonSchema"];
+            }[];
+        };
+        readonly SchemaTrial: {
+            readonly checked: number;
+            readonly invalid: number;
+            /** The first invalid message for each reason, up to 20. */
+            readonly examples: readonly {
+                readonly kind: "message" | "retained" | "delayed" | "will";
+                readonly topic: string;
+                /** The event id, the key of a delayed message, or the client id of a will. */
+                readonly id: string;
+                readonly reason: string;
+            }[];
+            /** The `from` with which to check the rest of the history. Null at the end. */
+            readonly next: string | null;
+            /** The parts of a schema that have no effect, such as a misspelt keyword. */
+            readonly warnings: readonly string[];
         };
         readonly Alarms: {
             readonly alarms: readonly components["schemas"]["Alarm"][];
@@ -2634,6 +2686,13 @@ export type RetentionChange = components['schemas']['RetentionChange'];
 export type RetentionPreview = components['schemas']['RetentionPreview'];
 export type PostponedRemovals = components['schemas']['PostponedRemovals'];
 export type RetentionReason = components['schemas']['RetentionReason'];
+export type TopicSchemas = components['schemas']['TopicSchemas'];
+export type TopicSchema = components['schemas']['TopicSchema'];
+export type JsonSchema = components['schemas']['JsonSchema'];
+export type SchemaRefusal = components['schemas']['SchemaRefusal'];
+export type SchemaChange = components['schemas']['SchemaChange'];
+export type NewSchemas = components['schemas']['NewSchemas'];
+export type SchemaTrial = components['schemas']['SchemaTrial'];
 export type Alarms = components['schemas']['Alarms'];
 export type Alarm = components['schemas']['Alarm'];
 export type AlarmTopic = components['schemas']['AlarmTopic'];
