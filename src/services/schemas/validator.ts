@@ -6,6 +6,7 @@
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from "ajv";
 import { Ajv2019 } from "ajv/dist/2019.js";
 import { Ajv2020 } from "ajv/dist/2020.js";
+import { correctKeywords } from "./keywords.js";
 import { countSteps, linearPattern, TooMuchWork, work } from "./work-limit.js";
 
 /** The steps that a validation may take. It subtracts those that it has used. */
@@ -36,8 +37,6 @@ const OPTIONS: Options = {
   ownProperties: true,
   validateFormats: false,
   validateSchema: false,
-  // Without a tolerance, 0.3 would not be a multiple of 0.1.
-  multipleOfPrecision: 9,
   // These keep the generated code in proportion to the schema.
   inlineRefs: false,
   loopEnum: 20,
@@ -55,20 +54,27 @@ const ALTERNATIVES_MAX = 3;
 export class Compiler {
   readonly #byDialect = new Map<string, Ajv>();
   #warnings = new Set<string>();
+  readonly #used = new Set<string>();
 
   /** Compiles a schema. Throws an `Error` that says why it cannot be used. No reference is ever fetched. */
   compile(text: string): Compiled {
     const { $schema, schema } = parseSchema(text);
     const ajv = this.#ajvFor($schema);
     this.#warnings = new Set();
+    this.#used.clear();
     try {
       const validate = ajv.compile(schema);
+      if (this.#used.has("if") && this.#used.has("unevaluatedProperties"))
+        throw new Error("unevaluatedProperties is not supported together with if; use additionalProperties");
       return {
         validate: (value, allowance) => faultOf(validate, value, allowance),
         warnings: [...this.#warnings],
       };
     } catch (error) {
-      if (error instanceof RangeError) throw new Error("it is nested too deeply, or has too many properties");
+      if (error instanceof RangeError)
+        throw new Error(
+          "it is nested too deeply, has too many properties, or has a $ref beside a nested $id",
+        );
       if (!(error instanceof Ajv.MissingRefError)) throw error;
       const reference = JSON.stringify(error.missingRef);
       throw new Error(
@@ -100,6 +106,7 @@ export class Compiler {
     const warn = (warning: unknown): void =>
       void this.#warnings.add(String(warning).replace("strict mode: ", ""));
     const ajv = new Dialect({ ...OPTIONS, logger: { log: warn, warn, error: warn } });
+    correctKeywords(ajv, (keyword) => this.#used.add(keyword));
     countSteps(ajv);
     this.#byDialect.set(dialect, ajv);
     return ajv;

@@ -7,6 +7,7 @@ import { _, type Ajv, type Code, type KeywordCxt } from "ajv";
 import names from "ajv/dist/compile/names.js";
 import { RE2JS } from "re2js";
 import { stringify } from "safe-stable-stringify";
+import { beforeKeywords, FIRST_ARRAY_KEYWORD } from "./keywords.js";
 
 /** Ends a validation that has used all its steps. */
 export class TooMuchWork extends Error {}
@@ -35,9 +36,11 @@ const VISITING = [
 ];
 /** The keywords that go through a list in the schema. */
 const LISTING = [
-  ...["allOf", "anyOf", "oneOf", "prefixItems", "properties", "required", "enum"],
+  ...["allOf", "prefixItems", "properties", "required", "enum"],
   ...["dependencies", "dependentRequired", "dependentSchemas"],
 ];
+/** The keywords that go through alternatives, each of which creates an error if it fails. */
+const CHOOSING = ["anyOf", "oneOf"];
 const NESTING = ["not", "if"];
 const REFERRING = ["$ref", "$dynamicRef", "$recursiveRef"];
 
@@ -51,21 +54,15 @@ function sizeOf(value: unknown): number {
  * of the others runs at most once for one of those steps.
  */
 export function countSteps(ajv: Ajv): void {
-  const charge = (keywords: readonly string[], stepsOf: (context: KeywordCxt) => Code | number): void => {
-    for (const keyword of keywords) {
-      const definition = ajv.getKeyword(keyword);
-      if (typeof definition === "boolean" || !("code" in definition)) continue;
-      const { code } = definition;
-      definition.code = (context, ruleType) => {
-        const { gen } = context;
-        gen.code(_`${gen.scopeValue("func", { ref: spend })}(${stepsOf(context)})`);
-        code(context, ruleType);
-      };
-    }
-  };
+  const charge = (keywords: readonly string[], stepsOf: (context: KeywordCxt) => Code | number): void =>
+    beforeKeywords(ajv, keywords, (context) => {
+      const { gen } = context;
+      gen.code(_`${gen.scopeValue("func", { ref: spend })}(${stepsOf(context)})`);
+    });
   const ofValue = ({ gen, data }: KeywordCxt): Code => _`${gen.scopeValue("func", { ref: sizeOf })}(${data})`;
   charge(VISITING, ofValue);
   charge(LISTING, ({ schema }) => 4 * Object.keys(schema).length);
+  charge(CHOOSING, ({ schema }) => CALL_STEPS * schema.length);
   charge(NESTING, () => 4);
   // A reference that fails copies the list of errors so far.
   charge(REFERRING, () => _`${CALL_STEPS} + ${names.default.errors}`);
@@ -80,6 +77,7 @@ export function countSteps(ajv: Ajv): void {
   ajv.removeKeyword("uniqueItems").addKeyword({
     keyword: "uniqueItems",
     type: "array",
+    before: FIRST_ARRAY_KEYWORD,
     schemaType: "boolean",
     errors: false,
     error: { message: "must NOT have duplicate items" },
