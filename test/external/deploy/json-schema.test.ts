@@ -48,12 +48,7 @@ function isForDraft({ compatibility = "0" }: Case): boolean {
 
 const node = await startTestNode();
 const counts = { passed: 0, excepted: 0 };
-afterAll(async () => {
-  console.log(
-    `${counts.passed} instances have the right result, and the schemas of ${counts.excepted} are refused`,
-  );
-  await node.close();
-});
+afterAll(() => node.close());
 
 const send = (method: string, path: string, body: unknown) =>
   fetch(node.url + path, {
@@ -84,4 +79,8 @@ it.each(readdirSync(FOLDER).filter((name) => name.endsWith(".json")))("%s", asyn
       counts.passed += 1;
     }
   }
+});
+
+it("the exceptions are no more than those known", () => {
+  expect(counts).toEqual({ passed: 1_185, excepted: 218 });
 });
