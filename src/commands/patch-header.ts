@@ -67,9 +67,15 @@ export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   return new Uint8Array(payload).fill(flags | format.OUTLIVED_LEADER, format.FLAGS_AT, format.FLAGS_AT + 1);
 }
 
-/** Returns a name for an encoded batch of commands that none of the functions above changes. */
+/**
+ * Returns a name for an encoded batch of commands: its sequence number, incarnation and origin. Neither the functions
+ * above nor a new check against the schemas changes it.
+ */
 export function batchNameOf(payload: Uint8Array): string {
   const sequence = payload.subarray(format.SEQUENCE_AT, format.TIME_AT);
   const incarnation = payload.subarray(format.INCARNATION_AT, format.HEADER_BYTES);
-  return String.fromCharCode(...sequence, ...incarnation) + payload.length;
+  const hasDeadline = ((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) !== 0;
+  const originAt = format.HEADER_BYTES + (hasDeadline ? format.DEADLINE_BYTES : 0);
+  const origin = payload.subarray(originAt, originAt + 1 + (payload[originAt] ?? 0));
+  return String.fromCharCode(...sequence, ...incarnation, ...origin);
 }

@@ -109,6 +109,7 @@ export class LocalBroker implements NodeBroker {
 
   matchesSchemas(command: Command, identity: Identity): boolean {
     const { replica, schemas } = this.#options;
+    if (replica.machine.schemas.size === 0) return true;
     return schemas.checked(withActor(replica.machine, command, identity), "refuse").violation === undefined;
   }
 

@@ -49,6 +49,7 @@ const TOO_MUCH_WORK =
 const TOO_DEEP = "the payload is nested too deeply to be checked";
 const FIELD_LENGTH_MAX = 120;
 const ALTERNATIVES_MAX = 3;
+const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 
 /** Compiles schemas that do not know of each other. Ajv keeps a part of each until this object is dropped. */
 export class Compiler {
@@ -177,8 +178,11 @@ function describeOne({ instancePath, keyword, params, message }: ErrorObject, wh
   return `${field()} ${shortened(message ?? "is not valid").replace("NOT", "not")}`;
 }
 
-/** Also replaces backticks, which mark our own commands in the texts for operators. */
+/**
+ * Also replaces backticks, which mark our own commands in the texts for operators, and the characters for which an MQTT
+ * client may close its connection (MQTT 5.0, 1.5.4).
+ */
 function shortened(text: string): string {
   const start = text.length <= FIELD_LENGTH_MAX ? text : `${text.slice(0, FIELD_LENGTH_MAX)}...`;
-  return start.toWellFormed().replaceAll("`", "'");
+  return start.toWellFormed().replaceAll("`", "'").replace(UNPRINTABLE, "\ufffd");
 }

@@ -3,7 +3,7 @@
  * result on every node, however slow or busy that is.
  */
 
-import { _, type Ajv, type Code, type KeywordCxt } from "ajv";
+import { _, type Ajv, type Code, type CodeKeywordDefinition, type KeywordCxt } from "ajv";
 import names from "ajv/dist/compile/names.js";
 import { RE2JS } from "re2js";
 import { stringify } from "safe-stable-stringify";
@@ -66,13 +66,17 @@ export function countSteps(ajv: Ajv): void {
   charge(NESTING, () => 4);
   // A reference that fails copies the list of errors so far.
   charge(REFERRING, () => _`${CALL_STEPS} + ${names.default.errors}`);
-  // Comparing the value with an object lists the value's keys.
-  charge(["const", "enum"], (context) => {
-    const objects = (context.keyword === "enum" ? context.schema : [context.schema]).filter(isObject);
-    return objects.length === 0
-      ? 0
-      : _`${JSON.stringify(objects).length} + ${objects.length} * ${ofValue(context)}`;
-  });
+  // Ajv's own comparison of objects is misled by a field such as "constructor", so compare their texts.
+  for (const keyword of ["const", "enum"]) {
+    const definition = ajv.getKeyword(keyword) as CodeKeywordDefinition;
+    const { code } = definition;
+    definition.code = (context, ruleType) => {
+      const { gen, schema, data } = context;
+      const values: unknown[] = keyword === "enum" ? schema : [schema];
+      if (values.some(isObject)) context.pass(_`${gen.scopeValue("func", { ref: among(values) })}(${data})`);
+      else code(context, ruleType);
+    };
+  }
   // Ajv's own keyword compares each pair of objects.
   ajv.removeKeyword("uniqueItems").addKeyword({
     keyword: "uniqueItems",
@@ -86,6 +90,15 @@ export function countSteps(ajv: Ajv): void {
 }
 
 const isObject = (value: unknown): boolean => value instanceof Object;
+
+function among(values: readonly unknown[]): (value: unknown) => boolean {
+  const texts = new Set(values.map((value) => stringify(value)));
+  return (value) => {
+    const text = stringify(value) ?? "";
+    spend(CALL_STEPS + text.length);
+    return texts.has(text);
+  };
+}
 
 function areUnique(items: readonly unknown[]): boolean {
   const texts = items.map((item) => stringify(item) ?? "");

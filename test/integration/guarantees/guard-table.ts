@@ -144,6 +144,13 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     await api.do(`PUT /retention?filter=${name}`, { age: "1d" });
     return { given: { filter: name } };
   },
+  setSchema: ({ name }) => ({ given: { filter: name }, body: { type: "number" } }),
+  setSchemas: ({ name }) => ({ body: { schemas: [{ filter: name, schema: { type: "number" } }] } }),
+  async removeSchema({ api, name }) {
+    await api.do(`PUT /schemas?filter=${name}`, { type: "number" });
+    return { given: { filter: name } };
+  },
+  checkSchema: ({ name }) => ({ given: { filter: name }, body: { type: "number" }, leavesNoTrace: true }),
   setShare: ({ name }) => ({ given: { name }, body: { order: "topic" } }),
   putGroup: ({ name }) => ({ given: { group: groupOf(name) }, body: {} }),
   changeGroup: onGroup({ workers: ["root"] }),

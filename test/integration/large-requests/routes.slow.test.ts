@@ -98,6 +98,8 @@ async function filled(stage: Stage): Promise<Filled> {
     await put(`/consumers/c${at}`, { filters: times(64, (nth) => long(nth, 999)) });
   for (const filter of [NAME, ...times(sample(5, 200), (at) => long(at, 1_000))])
     await put(`/retention?filter=${filter}`, { age: "1d" });
+  for (const filter of [NAME, ...times(sample(5, 40), (at) => `checked/${long(at, 990)}`)])
+    await put(`/schemas?filter=${filter}`, { description: "x".repeat(65_000) });
   await put(`/alarms/${NAME}`, { filter: `${NAME}/#`, when: "!= 1" });
   await send("publisher", [
     ...times(8, () => retain(NAME, PAYLOAD)),

@@ -548,6 +548,14 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     }),
     weight: 1,
   },
+  {
+    arbitrary: fc.record({
+      kind: fc.constant("change-schemas"),
+      set: fc.array(fc.record({ filter: text, text }), { maxLength: 3 }),
+      remove: fc.array(text, { maxLength: 3 }),
+    }),
+    weight: 1,
+  },
   { arbitrary: fc.record({ kind: fc.constant("admit-edge"), name: text }), weight: 1 },
   {
     arbitrary: fc.record({
@@ -558,13 +566,22 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   },
 );
 
-export const anyEnvelope: fc.Arbitrary<Envelope> = fc.record({
-  origin: fc.string({ maxLength: 20 }),
-  incarnation: safeNumber,
-  sequence: safeNumber,
-  timeMs: safeNumber,
-  commands: fc.array(anyCommand, { maxLength: 8 }),
-});
+const violation = fc.record({ topic: text, reason: text, isDeadLettered: fc.boolean(), bridge: text });
+const markedCommand = fc
+  .tuple(anyCommand, violation)
+  .map(([command, violation]): Command => ({ ...command, violation }));
+
+export const anyEnvelope: fc.Arbitrary<Envelope> = fc.record(
+  {
+    origin: fc.string({ maxLength: 20 }),
+    incarnation: safeNumber,
+    sequence: safeNumber,
+    timeMs: safeNumber,
+    schemaRevision: safeNumber.filter((revision) => revision > 0),
+    commands: fc.array(fc.oneof({ arbitrary: anyCommand, weight: 5 }, markedCommand), { maxLength: 8 }),
+  },
+  { requiredKeys: ["origin", "incarnation", "sequence", "timeMs", "commands"] },
+);
 
 /** An envelope whose header is always the same. */
 export function envelopeOf(...commands: Command[]): Envelope {
@@ -578,7 +595,8 @@ export function codeOf(bytes: Uint8Array): string {
 
 /** The bytes of a whole envelope, from a fresh encoder unless one is given. */
 export function encodeEnvelope(envelope: Envelope, encoder = new EnvelopeEncoder(0)): Uint8Array {
-  encoder.begin(envelope.origin, envelope.incarnation, envelope.deadline, envelope.recordsPublishers);
+  const { origin, incarnation, deadline, recordsPublishers, schemaRevision } = envelope;
+  encoder.begin(origin, incarnation, deadline, recordsPublishers, schemaRevision);
   for (const command of envelope.commands) encoder.add(command);
   return encoder.finish(envelope.sequence, envelope.timeMs);
 }

@@ -138,6 +138,7 @@ const MONITORING: Record<string, Way> = {
   "GET /metrics": kept(http.readsMetrics),
   "GET /retention": kept(http.reads),
   "GET /retention/why?topic=TOPIC": kept(http.readsEach),
+  "GET /schemas": kept(http.reads),
 };
 
 const SSE: Record<string, Way> = {

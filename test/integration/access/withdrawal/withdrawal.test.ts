@@ -37,6 +37,7 @@ async function fillKeptTopics(): Promise<void> {
     await keeper.subscribe(topic);
     await keeper.subscribe(`$share/keeper/${topic}`);
     await stage.do(`PUT /retention?filter=${topic}`, { age: "1d" });
+    await stage.do(`PUT /schemas?filter=${topic}`, { title: "anything" });
     await stage.do(`POST /topic/messages?topic=${topic}&retain=true`, value);
     await stage.do(`POST /topic/messages?topic=${topic}&delay=1h`, value);
     await stage.do(`POST /topic/imported?topic=${topic}`, {
