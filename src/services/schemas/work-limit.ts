@@ -91,17 +91,24 @@ export function countSteps(ajv: Ajv): void {
 
 const isObject = (value: unknown): boolean => value instanceof Object;
 
+/** A number such as 1e999 is parsed as Infinity, which JSON would write as null. */
+const finite = (_key: string, value: unknown): unknown =>
+  typeof value === "number" && !Number.isFinite(value) ? Math.sign(value) * Number.MAX_VALUE : value;
+
+/** Returns a text that equal JSON values share. */
+const textOf = (value: unknown): string => stringify(value, finite) ?? "";
+
 function among(values: readonly unknown[]): (value: unknown) => boolean {
-  const texts = new Set(values.map((value) => stringify(value)));
+  const texts = new Set(values.map((value) => textOf(value)));
   return (value) => {
-    const text = stringify(value) ?? "";
+    const text = textOf(value);
     spend(CALL_STEPS + text.length);
     return texts.has(text);
   };
 }
 
 function areUnique(items: readonly unknown[]): boolean {
-  const texts = items.map((item) => stringify(item) ?? "");
+  const texts = items.map(textOf);
   spend(texts.reduce((steps, text) => steps + CALL_STEPS + text.length, 0));
   return new Set(texts).size === items.length;
 }

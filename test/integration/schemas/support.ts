@@ -25,7 +25,7 @@ export async function schemaOf(api: Api, filter: string) {
 }
 
 async function messagesOf(api: Api, topic: string): Promise<Message[]> {
-  const { outcome, json } = await api.ask(`GET /topic/messages?topic=${topic}&limit=1000`);
+  const { outcome, json } = await api.ask(`GET /topic/messages?topic=${topic}&limit=1000&publisher=true`);
   expect([200, "topic_not_found"]).toContain(outcome);
   return json.messages ?? [];
 }

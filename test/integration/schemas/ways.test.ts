@@ -76,7 +76,7 @@ describe.each(["member", "edge"] as const)("at the %s,", (role) => {
     await client.publishAsync(topic, "", { qos: 1, retain: true });
     expect((await retained()).status).toBe(404);
     await here().do(`POST /topic/messages?topic=${topic}&retain=true`, VALID);
-    await here().do(`DELETE /topic/retained?topic=${topic}`);
+    await here().do(`POST /topic/messages?topic=${topic}&retain=true`, "");
     expect((await retained()).status).toBe(404);
     expect((await schemaOf(admin, topic)).refused).toBe(1);
   });

@@ -94,6 +94,7 @@ describe("a payload", () => {
     expect(faultOf({ const: { a: 1, b: [2] } }, '{"b":[2.0],"a":1}')).toBeNull();
     expect(faultOf({ enum: [{}, "1"] }, '"1"')).toBeNull();
     expect(faultOf({ enum: [{}, "1"] }, "1")).toMatch(/must be one of/);
+    expect(faultOf({ const: [null] }, "[1e999]")).toBe("the payload must be [null]");
   });
 });
 
