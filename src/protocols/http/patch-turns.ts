@@ -3,10 +3,10 @@
  * is still the same (services/schemas/schema-check.ts). So a patch that another write has overtaken is sent again.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { TransactionCommand } from "../../../state-machine/command.js";
-import type { Failed, Published } from "../../../state-machine/effects.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { TransactionCommand } from "../../state-machine/command.js";
+import type { Failed, Published } from "../../state-machine/effects.js";
 
 type Commit = () => Promise<Published | Failed>;
 
