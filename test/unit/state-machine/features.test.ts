@@ -10,7 +10,7 @@ import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 
-const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 2 * 1_000, seed: 1 });
+const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 2_000, seed: 1 });
 
 it("the codec's property tests generate every kind of command", () => {
   const tried = new Set(COMMANDS.map(rulesOf));
