@@ -15,6 +15,7 @@ import type { TopicReader } from "./reading/topic-reader.js";
 import type { Writes } from "./scheduling/write-scheduler.js";
 
 export type { ListedTopic, NodeStatistics as NodeFigures, TopicView } from "./reading/topic-reader.js";
+export type { WhenInvalid };
 
 /** A member as GET /cluster shows it. */
 export interface MembershipView {

@@ -8,7 +8,7 @@ import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import type { WhenInvalid } from "../../replica/admission/ledger.js";
+import type { WhenInvalid } from "../../replica/broker.js";
 import { submitReply } from "../../services/requests/replies.js";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";

@@ -7,6 +7,7 @@ import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { bundledScript } from "../../base/runtime/package.js";
 import type { TopicSchema } from "../../state-machine/schemas/commands.js";
+import { faultOfSchemaFilter } from "../../state-machine/schemas/rules/feature.js";
 import type { Allowance, Compiled, Compiler, Validator } from "./validator.js";
 
 /** The steps that a payload may take: a fixed number, more for each byte, and at most. See work-limit.ts. */
@@ -34,8 +35,10 @@ export function newCompiler(): Compiler {
   return new loaded.Compiler();
 }
 
-/** Compiles a schema that a user wants to set. Throws `invalid_schema`. */
+/** Compiles a schema that a user wants to set. Throws `invalid_filter` or `invalid_schema`. */
 export function compileNew(compiler: Compiler, { filter, text }: TopicSchema): Compiled {
+  const fault = faultOfSchemaFilter(filter);
+  if (fault !== null) throw new JangadaError(fault.code, fault.detail);
   try {
     if (Buffer.byteLength(text) > limits.schemaBytesMax)
       throw new Error(`it has more than ${limits.schemaBytesMax} bytes`);

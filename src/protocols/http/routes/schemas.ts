@@ -3,13 +3,9 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { SchemaTrial, STORED_KINDS } from "../../../services/schemas/trial.js";
-import type { Compiled, Compiler } from "../../../services/schemas/validator.js";
 import { compileNew, newCompiler } from "../../../services/schemas/validators.js";
-import type { TopicSchema } from "../../../state-machine/schemas/commands.js";
-import { faultOfSchemaFilter } from "../../../state-machine/schemas/rules/feature.js";
 import type { Refusal } from "../../../state-machine/schemas/schemas.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
@@ -103,12 +99,6 @@ const SET_ERRORS = [
   ...WRITE_ERRORS,
 ] as const;
 
-function compile(compiler: Compiler, schema: TopicSchema): Compiled {
-  const fault = faultOfSchemaFilter(schema.filter);
-  if (fault !== null) throw new JangadaError(fault.code, fault.detail);
-  return compileNew(compiler, schema);
-}
-
 async function setSchemas(
   context: HttpContext,
   request: IncomingMessage,
@@ -118,7 +108,7 @@ async function setSchemas(
   const compiler = newCompiler();
   const warnings: string[] = [];
   await systemScheduler.each(set, (schema) => {
-    warnings.push(...compile(compiler, schema).warnings.map((warning) => `${schema.filter}: ${warning}`));
+    warnings.push(...compileNew(compiler, schema).warnings.map((warning) => `${schema.filter}: ${warning}`));
   });
   await context.cluster.readBarrier();
   const { schemas } = context.broker.state;
@@ -258,7 +248,7 @@ export const schemaRoutes: readonly Route[] = [
     errors: ["invalid_filter", "invalid_schema", "invalid_cursor", "no_leader", "not_ready"],
     async handle({ query: { filter, from }, body, request }, context) {
       const { broker, cluster } = context;
-      const { validate, warnings } = compile(newCompiler(), { filter, text: JSON.stringify(body) });
+      const { validate, warnings } = compileNew(newCompiler(), { filter, text: JSON.stringify(body) });
       await cluster.readBarrier();
       const permissions = await requestPermissionsOf(context, request);
       const trial = new SchemaTrial(broker, filter, validate, (topic) => permissions().mayRead(topic));
