@@ -51,6 +51,7 @@ export function viewsOf({
     work: addressOf("work"),
     alarms: addressOf("alarms"),
     retention: addressOf("retention", { topic: METER }),
+    schemas: addressOf("schemas"),
     consumer: addressOf("work", { consumer }),
     bridge: addressOf("work", { consumer: bridge }),
     cluster: addressOf("cluster"),

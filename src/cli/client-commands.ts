@@ -23,6 +23,7 @@ import { presence } from "./presence.js";
 import { pub } from "./pub/pub.js";
 import { request } from "./request.js";
 import { retention } from "./retention.js";
+import { schema } from "./schema.js";
 import { sessions } from "./sessions.js";
 import { share } from "./share.js";
 import { sub } from "./sub/sub.js";
@@ -39,6 +40,7 @@ export const CLIENT_COMMANDS: readonly CliCommand[] = [
   series,
   topics,
   retention,
+  schema,
   alarm,
   consumer,
   delayedCommand,

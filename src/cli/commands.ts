@@ -31,6 +31,7 @@ export const COMMAND_NAMES: readonly string[] = [
   "series",
   "topics",
   "retention",
+  "schema",
   "alarm",
   "consumer",
   "delayed",

@@ -47,7 +47,7 @@ const REQUEST_TIMEOUT_MS = 15_000;
 export async function request(
   method: string,
   path: string,
-  body?: object,
+  body?: unknown,
   signal: AbortSignal = AbortSignal.timeout(REQUEST_TIMEOUT_MS),
 ): Promise<Response> {
   const json =

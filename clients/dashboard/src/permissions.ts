@@ -18,7 +18,7 @@ export const mayTrace = (identity: Identity): boolean =>
 
 export function mayView(identity: Identity, view: View): boolean {
   if (view === "alarms") return mayManage(identity);
-  return !["retention", "clients", "cluster"].includes(view) || mayMonitor(identity);
+  return !["retention", "schemas", "clients", "cluster"].includes(view) || mayMonitor(identity);
 }
 
 /**

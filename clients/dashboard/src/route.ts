@@ -6,13 +6,23 @@
 import { pinsIn } from "./pins.js";
 import { isRange, type Range } from "./ranges.js";
 
-export const VIEWS = ["topics", "alarms", "retention", "clients", "work", "cluster", "access"] as const;
+export const VIEWS = [
+  "topics",
+  "alarms",
+  "retention",
+  "schemas",
+  "clients",
+  "work",
+  "cluster",
+  "access",
+] as const;
 export type View = (typeof VIEWS)[number];
 
 export const TITLES: Readonly<Record<View, string>> = {
   topics: "Topics",
   alarms: "Alarms",
   retention: "Retention",
+  schemas: "Schemas",
   clients: "Clients",
   work: "Work",
   cluster: "Cluster",

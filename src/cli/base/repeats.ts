@@ -32,6 +32,10 @@ const REMOVALS: Readonly<Record<string, Removal>> = {
     code: "rule_not_found",
     missing: (filter) => `no retention rule has exactly the filter ${filter}`,
   },
+  "schema rm": {
+    code: "schema_not_found",
+    missing: (filter) => `no schema has exactly the filter ${filter}`,
+  },
   "sessions rm": { code: "session_not_found", missing: (id) => `there is no session ${id}` },
   "share rm": { code: "share_not_found", missing: (group) => `there is no group ${group}` },
 };

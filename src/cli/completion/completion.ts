@@ -162,6 +162,7 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   "CLIENT-ID": { path: "sessions", rows: "sessions", field: "clientId", takes: ["consistency", "limit"] },
   ID: { path: "cluster", rows: "members", field: "id", takes: ["consistency"] },
   RULE: { path: "retention", rows: "rules", field: "filter", takes: ["consistency"] },
+  SCHEMA: { path: "schemas", rows: "schemas", field: "filter", takes: ["consistency"] },
   ALARM: { path: "alarms", rows: "alarms", field: "name" },
   CONSUMER: CONSUMERS,
   USER: USERS,

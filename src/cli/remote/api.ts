@@ -62,7 +62,7 @@ export function clientOf(base: URL): Client {
 
 interface CallOptions {
   readonly query?: Query;
-  readonly body?: object;
+  readonly body?: unknown;
   /**
    * How long to wait for the node's HTTP response, instead of the default timeout. If this is set, the
    * request is sent only once, even if the response has `Retry-After`. Retries therefore cannot prolong the
@@ -83,7 +83,7 @@ export async function call<Body extends object>(
   { query = {}, body, responseMsMax }: CallOptions = {},
 ): Promise<Body> {
   const [method, path] = route.split(" ") as [Request["method"], string];
-  const request = { method, path, query, ...(body && contentOf(body)) };
+  const request = { method, path, query, ...(body !== undefined && contentOf(body)) };
   const response =
     responseMsMax === undefined ? sendTo(base)(request) : requestOnce(base, { ...request, responseMsMax });
   const withoutBody = method === "DELETE" ? {} : undefined;
@@ -94,7 +94,7 @@ export async function call<Body extends object>(
  * Serializes `value` as a JSON request body. The body is a `Buffer` instead of a string, so that a large one,
  * such as a list of all users, does not stay on the JavaScript heap.
  */
-function contentOf(value: object): Pick<Request, "headers" | "body"> {
+function contentOf(value: unknown): Pick<Request, "headers" | "body"> {
   const body = Buffer.from(JSON.stringify(value));
   if (body.length > limits.accessDocumentBytesMax)
     throw new ClientFailure(

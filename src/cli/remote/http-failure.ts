@@ -97,6 +97,7 @@ const LATER_ROUTES: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^delayed/, "delays"],
   [/^presence/, "presence"],
   [/^retention/, "retention rules"],
+  [/^schemas/, "schemas"],
   [/^(topic\/|topics\/[^/]+\/)?series/, "series"],
   [/^tickets/, "tickets"],
 ];

@@ -38,6 +38,7 @@ import {
   slowProblems,
   USER_LIMIT,
 } from "./health/problems.js";
+import { schemaProblems } from "./health/schemas.js";
 import { StalledConsumers } from "./health/stalled-consumers.js";
 import { StoppedDelays } from "./health/stopped-delays.js";
 import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.js";
@@ -212,6 +213,7 @@ export class Overview {
       }),
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
+      ...schemaProblems(machine().schemas.all(), nowMs, mayRead),
       ...(isAdmin ? issuerProblems(machine().access, machine().clusterVersion) : []),
       ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
     ];

@@ -66,6 +66,7 @@ const LOADED = {
   topics: "room",
   alarms: "Alarms are not sent to anyone yet",
   retention: "History on this node",
+  schemas: "There are no schemas",
   clients: "thermometer",
   work: "No message is waiting",
   cluster: "Busiest",

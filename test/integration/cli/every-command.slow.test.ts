@@ -86,6 +86,11 @@ async function messages(shell: Shell): Promise<void> {
   await shell.run("retention why heat", "heat");
   await shell.run("retention apply --yes");
   await shell.run("retention rm heat --yes");
+  await shell.run("schema check heat -", "none is invalid", "true");
+  await shell.run("schema set heat -", "set the schema", '{ "type": "number" }');
+  await shell.run("schema ls", "heat");
+  await shell.run("schema show heat", "number");
+  await shell.run("schema rm heat");
   await shell.run("alarm set warm heat --silent 1h");
   await shell.run("pub heat 22");
   await shell.run("alarm ls", "warm");

@@ -23,6 +23,7 @@ const CHANGES: readonly string[] = [
   "topics erase",
   "retention set t --age 9y --yes",
   "retention rm t --yes",
+  "schema rm t",
   ...["set a t --when >1", "rm a", "mute a --for 1h", "forget a t"].map((verb) => `alarm ${verb}`),
   ...[
     "add c t --yes",
@@ -67,6 +68,7 @@ const OTHER_CHANGES: readonly string[] = [
   "recover --data-dir OUT",
   "damage give-up",
   "retention apply",
+  "schema set t FILE",
   "import csv FILE --topic t",
   "import influx FILE --topic t",
   "import json FILE",
@@ -74,7 +76,7 @@ const OTHER_CHANGES: readonly string[] = [
   ...["init", "client ana", "renew ana"].map((verb) => `certs ${verb} --dir OUT`),
 ];
 const READS =
-  /^(serve|sub|history|series|trace|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job|revoked)$/;
+  /^(serve|sub|history|series|trace|top|chat|bench|doctor|completion)$| (ls|show|check|export|why|status|failing|dead|job|revoked)$/;
 
 /** Flags that restrict, postpone or preview a change in other commands. Silently ignoring one could destroy data. */
 const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];

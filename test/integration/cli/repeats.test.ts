@@ -34,6 +34,7 @@ it.each([
   ],
   ["delayed rm lamp off", "no message off waits for lamp", ["pub lamp 0 --delay 1h --key off"]],
   ["revoke ana read a", '"ana" has no such grant', ["grant ana read a"]],
+  ["schema rm gone", "no schema has exactly the filter gone", []],
   ["sessions rm gone", "there is no session gone", []],
   ["issuer rm gone", "there is no issuer gone", []],
   ["import rm gone", "gone has no imported readings", []],

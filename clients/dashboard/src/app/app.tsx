@@ -11,6 +11,7 @@ import { type Report, useReport } from "../overview/use-report.js";
 import { mayManage, mayTrace, mayView } from "../permissions.js";
 import { RetentionView } from "../retention/retention-view.js";
 import { hashOf, type Route, routeOf, TITLES } from "../route.js";
+import { SchemasView } from "../schemas/schemas-view.js";
 import { MayTrace } from "../topic/trace-link.js";
 import { TopicsView } from "../topics/topics-view.js";
 import { useAuthentication } from "../use-authentication.js";
@@ -79,6 +80,8 @@ function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): 
       return <AlarmsView route={route} identity={identity} />;
     case "retention":
       return <RetentionView key={route.topic} route={route} identity={identity} />;
+    case "schemas":
+      return <SchemasView route={route} identity={identity} />;
     // The Clients tab shows connections, sessions and refused clients.
     case "clients":
       return <ClientsView route={route} identity={identity} />;

@@ -14,7 +14,7 @@ import type { AuthenticationState } from "../use-authentication.js";
 
 /** The number of tabs that fit a phone's header. If a user has more, those of `IN_MENU` move into the menu. */
 const PHONE_TABS_MAX = 5;
-const IN_MENU: readonly View[] = ["work", "access"];
+const IN_MENU: readonly View[] = ["schemas", "work", "access"];
 
 const tabsOf = (identity: Identity): readonly View[] => VIEWS.filter((view) => mayView(identity, view));
 const menuTabsOf = (identity: Identity | null): readonly View[] =>

@@ -1,4 +1,5 @@
 /** The form that publishes a message, and shows the equivalent shell commands. */
+import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { HOME, jangada } from "../api.js";
@@ -34,6 +35,12 @@ export function Publish({ topic, remedy, ...rest }: PublishProps & { readonly re
   );
 }
 
+/** A `catch` handler that says that a schema is the cause, because the node's reason names only the field. */
+function explainInvalid(error: unknown): never {
+  if (!(error instanceof JangadaError) || error.code !== "invalid_payload") throw error;
+  throw new Error(`not published, because the topic's schema refuses the payload: ${error.message}`);
+}
+
 function PublishForm({
   topic,
   current,
@@ -48,7 +55,8 @@ function PublishForm({
   const clears = draft.retain && draft.payload === "";
   const send = async (): Promise<void> => {
     const { payload, retain, qos } = draft;
-    const task = (): Promise<unknown> => jangada.publish(draft.topic, payload, { retain, qos });
+    const task = (): Promise<unknown> =>
+      jangada.publish(draft.topic, payload, { retain, qos }).catch(explainInvalid);
     if (await runAction(task, `published to ${draft.topic}`)) onPublished?.();
   };
   const publish = async (event: Event): Promise<void> => {

@@ -9,10 +9,11 @@ import { HOME, node, type RatedTopic } from "../api.js";
 import { followLines, type MqttEndpoint } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import type { PayloadForm } from "../payload.js";
-import { isDenied, mayManage, mayReadTopic, remedyFor } from "../permissions.js";
+import { isDenied, mayManage, mayMonitor, mayReadTopic, remedyFor } from "../permissions.js";
 import { Prose } from "../prose.js";
 import { RetentionLine } from "../retention.js";
 import { hashOf } from "../route.js";
+import { SchemaLine } from "../schemas/schema-line.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
 import { Actions, counted } from "./actions.js";
@@ -253,6 +254,7 @@ function SinglePage(shown: Shown): VNode {
           {info && describeStatistics(info)}
         </State>
         {info?.retentionInForce && <RetentionLine {...info.retentionInForce} />}
+        {mayMonitor(identity) && <SchemaLine key={topic} topic={topic} />}
         {sight && info && <TopicChart key={sight.deletions} route={route} info={info} sight={sight} />}
         {sight && <Value sight={sight} form={form} setForm={setForm} mayWrite={writable !== undefined} />}
       </section>

@@ -148,6 +148,7 @@ export const schemaRoutes: readonly Route[] = [
     requires: "monitor",
     query: {
       filter: z.string().optional().describe("Returns only the schema with exactly this filter."),
+      topic: z.string().optional().describe("Returns only the schema that applies to this topic."),
       consistency,
     },
     response: {
@@ -160,8 +161,8 @@ export const schemaRoutes: readonly Route[] = [
     async handle({ query, request }, context) {
       await awaitConsistency(context, query);
       const permissions = (await requestPermissionsOf(context, request))();
-      const schemas = context.broker.state.schemas
-        .all()
+      const stored = context.broker.state.schemas;
+      const schemas = (query.topic === undefined ? stored.all() : [stored.of(query.topic) ?? []].flat())
         .filter(({ filter }) => (query.filter ?? filter) === filter && !permissions.hides(filter))
         .map(({ filter, text, refused, lastRefusal: last }) => ({
           filter,

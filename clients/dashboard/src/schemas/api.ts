@@ -1,0 +1,23 @@
+/** The API calls of the Schemas tab. */
+import type * as Api from "../../../js/src/wire.js";
+import { read, request } from "../api.js";
+import { type Unchanged, unlessGone } from "../unchanged.js";
+
+/** A schema for a filter, which may not have been saved yet. */
+export type Draft = Pick<Api.TopicSchema, "filter" | "schema">;
+
+const addressOf = (query: Record<string, string>): string => `schemas?${new URLSearchParams(query)}`;
+
+export const readSchemas = async (query: Record<string, string>): Promise<readonly Api.TopicSchema[]> =>
+  (await read<Api.TopicSchemas>(addressOf(query))).schemas;
+
+export const setSchema = ({ filter, schema }: Draft): Promise<unknown> =>
+  request("PUT", addressOf({ filter }), schema);
+
+export const removeSchema = (filter: string): Promise<Unchanged | undefined> =>
+  unlessGone(request("DELETE", addressOf({ filter })), "schema_not_found", `${filter} has no schema`);
+
+export async function trialPage({ filter, schema }: Draft, from?: string): Promise<Api.SchemaTrial> {
+  const query = new URLSearchParams({ filter, ...(from && { from }) });
+  return (await request("POST", `schemas/check?${query}`, schema)).json();
+}

@@ -1,0 +1,127 @@
+/**
+ * The dialog that adds or edits a schema. It asks for confirmation if a part of the schema has no effect, or if
+ * messages that subscribers have yet to get do not match.
+ */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { exampleText, parseSchema, waitingExamples } from "../../../../common/schemas.js";
+import { Dialog } from "../dialog.js";
+import { assertConfirmed, Form, type Values, valuesOf } from "../form.js";
+import { useRunAction } from "../notice.js";
+import { Prose } from "../prose.js";
+import { TopicField } from "../topic-field.js";
+import { messageOf } from "../use-polled.js";
+import { type Draft, readSchemas, setSchema, trialPage } from "./api.js";
+import { TrialResult } from "./trial.js";
+
+const EXAMPLE = `{
+  "type": "object",
+  "properties": { "lat": { "type": "number" } },
+  "required": ["lat"]
+}`;
+
+interface SchemaButtonProps {
+  /** The filter of the schema to edit. Without it, the button adds a schema. */
+  readonly filter?: string;
+  readonly onChanged: () => void;
+}
+
+export function SchemaButton({ filter, onChanged }: SchemaButtonProps): VNode {
+  const runAction = useRunAction();
+  const [opened, setOpened] = useState<{ readonly saved: Draft | undefined } | null>(null);
+  const title = filter === undefined ? "Add a schema" : `Edit the schema for ${filter}`;
+  const open = async (): Promise<void> => {
+    // The list may be some seconds old, and saving an old schema would undo another administrator's change.
+    const [saved] = filter === undefined ? [] : await readSchemas({ filter });
+    if (filter !== undefined && saved === undefined)
+      throw new Error(`the schema for ${filter} has been removed`);
+    setOpened((before) => before ?? { saved });
+  };
+  return (
+    <>
+      <button type="button" aria-label={title} onClick={() => runAction(open, "")}>
+        {filter === undefined ? title : "Edit"}
+      </button>
+      {opened !== null && (
+        <Dialog title={title} onClose={() => setOpened(null)}>
+          {(close) => <SchemaForm saved={opened.saved} close={close} onChanged={onChanged} />}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+interface SchemaFormProps {
+  readonly saved: Draft | undefined;
+  readonly close: () => void;
+  readonly onChanged: () => void;
+}
+
+function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
+  const runAction = useRunAction();
+  /** The draft whose trial is shown, or the reason why the fields make none. An edit clears it. */
+  const [tried, setTried] = useState<Draft | string | null>(null);
+  const draftOf = (value: Values): Draft => {
+    const filter = saved?.filter ?? value("filter").trim();
+    if (filter === "") throw new Error("Enter a topic or a filter.");
+    return { filter, schema: parseSchema(value("schema"), "The schema") };
+  };
+  const check = (form: HTMLFormElement | null, clicks: number): void => {
+    if (form === null || clicks > 1 || !form.reportValidity()) return;
+    try {
+      setTried(draftOf(valuesOf(form)));
+    } catch (error) {
+      setTried(messageOf(error));
+    }
+  };
+  const save = async (value: Values): Promise<void> => {
+    setTried(null);
+    const draft = draftOf(value);
+    const trial = await trialPage(draft);
+    const replaced = saved === undefined ? await readSchemas({ filter: draft.filter }) : [];
+    const [waiting] = waitingExamples(trial);
+    assertConfirmed(value, draft, [
+      replaced.length > 0 ? "This replaces the schema that the filter has." : "",
+      ...trial.warnings.map((warning) => `Warning: ${warning}.`),
+      waiting === undefined
+        ? ""
+        : `Some messages that were accepted earlier do not match, and are still delivered, such as ${exampleText(waiting)}.`,
+    ]);
+    await setSchema(draft);
+    close();
+    await runAction(async () => onChanged(), `set the schema for ${draft.filter}`);
+  };
+  return (
+    <Form action="Save" onSubmit={save} onCancel={close}>
+      <div class="schema-fields" onInput={() => setTried(null)}>
+        {saved === undefined && (
+          <TopicField label="Topic or filter" name="filter" hint="Such as trucks/+/position" required />
+        )}
+        <label>
+          JSON Schema
+          <textarea
+            name="schema"
+            rows={10}
+            required
+            autocapitalize="none"
+            spellcheck={false}
+            placeholder={EXAMPLE}
+            defaultValue={saved === undefined ? "" : JSON.stringify(saved.schema, null, 2)}
+          />
+        </label>
+        <div class="row">
+          <button type="button" onClick={({ currentTarget, detail }) => check(currentTarget.form, detail)}>
+            Check stored messages
+          </button>
+        </div>
+        {typeof tried === "string" ? (
+          <p class="failure" role="alert">
+            <Prose text={tried} />
+          </p>
+        ) : (
+          tried !== null && <TrialResult draft={tried} />
+        )}
+      </div>
+    </Form>
+  );
+}

@@ -1,0 +1,30 @@
+/** Reports the schemas that have recently refused a publish, whose publisher may not have been told. */
+import { formatCount } from "../../../../common/format.js";
+import { publisherText } from "../../../../common/schemas.js";
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.js";
+import type { StoredSchema } from "../../../state-machine/schemas/schemas.js";
+import type { OverviewProblem } from "../base/report.js";
+import { MINUTE_MS, problem } from "./problems.js";
+
+const RECENT_MS = 15 * MINUTE_MS;
+
+/**
+ * Yields a warning for each schema with a recent refusal on a topic that the viewer may read. The reason can quote
+ * the field names of a payload, so other viewers get none. `nowMs` is a log time.
+ */
+export function* schemaProblems(
+  schemas: Iterable<StoredSchema>,
+  nowMs: number,
+  mayRead: (topic: string) => boolean,
+): Iterable<OverviewProblem> {
+  for (const { filter, refused, lastRefusal: last } of schemas) {
+    if (last === null || nowMs - last.atMs >= RECENT_MS || !mayRead(last.topic)) continue;
+    const publisher = publisherText(last);
+    yield problem("invalid_payloads", false, {
+      subject: filter,
+      topics: [last.topic],
+      cause: `The schema for ${filter} has refused ${formatCount(refused, "message")} since it was set. The last${publisher && `, from ${publisher},`} failed because ${last.reason}.`,
+      remedy: `Correct the publisher, or change the schema. Messages whose publisher cannot be told are kept in \`${DEAD_TOPIC_OF_SCHEMAS}\`.`,
+    });
+  }
+}

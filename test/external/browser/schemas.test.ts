@@ -1,0 +1,58 @@
+/** Tests the dashboard's Schemas tab. */
+import { connectAsync } from "mqtt";
+import { expect, it, onTestFinished } from "vitest";
+import { publishMessage } from "../../support/http-calls.js";
+import { adminPages } from "./admin-page.js";
+
+const open = adminPages();
+
+it("an administrator adds a schema, finds the device and the field that break it, and removes it", async () => {
+  const ui = await open();
+  const { page, node } = ui;
+  const writes: string[] = [];
+  page.on("request", (request) => {
+    if (/PUT|DELETE/.test(request.method())) writes.push(request.method());
+  });
+  await publishMessage(node.url, "trucks/7/position", "{}");
+  await page.route("**/schemas?*", (route) => route.abort());
+  await ui.visit("schemas");
+  await ui.shows("main", "The schemas could not be loaded");
+  expect(await page.locator("main").textContent()).not.toContain("There are no schemas");
+  await page.unrouteAll();
+
+  await ui.tap("Add a schema");
+  await ui.fill({ "JSON Schema": '{ "type": object }' });
+  await ui.dialog.getByLabel("Topic or filter").fill("trucks/+/position");
+  await ui.tap("Save");
+  await ui.shows("dialog [role=alert]", "The schema is not valid JSON: unexpected o at line 1, column 11");
+  await ui.fill({ "JSON Schema": '{ "properties": { "lat": { "type": "number" } }, "required": ["lat"] }' });
+  await ui.tap("Check stored messages");
+  await ui.shows("dialog", "Checked 1 message: 1 is invalid.");
+  await ui.judge("schema-form");
+  await ui.dialog.getByRole("button", { name: "Save" }).dblclick();
+  await ui.shows("tbody", "trucks/+/position");
+
+  const device = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, { clientId: "truck-7" });
+  onTestFinished(() => device.endAsync());
+  for (const lat of ["a", "b"])
+    await device.publishAsync("trucks/7/position", JSON.stringify({ lat }), { qos: 1 });
+  await page.reload();
+  await ui.shows("td[data-name=Reason]", "lat");
+  await ui.judge("schemas");
+  await page.getByRole("link", { name: "truck-7", exact: true }).tap();
+  await ui.shows(".client-events", "2 times");
+  await ui.shows(".client-events", "lat");
+
+  await ui.visit("topics?topic=trucks/7/position");
+  await ui.shows(".schema-line", "trucks/+/position");
+  await page.getByRole("textbox", { name: "Payload" }).fill("{}");
+  await ui.tap("Publish");
+  await ui.shows(".notice.failure", "the topic's schema refuses the payload");
+  await ui.shows(".notice.failure", "lat");
+
+  await ui.visit("schemas");
+  await ui.tap(/^Remove: /);
+  await ui.dialog.getByRole("button", { name: "Remove" }).dblclick();
+  await ui.shows("main", "There are no schemas");
+  expect(writes).toEqual(["PUT", "DELETE"]);
+});
