@@ -41,6 +41,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
     "raster.js",
     "reading-order.js",
     "removals.js",
+    "schemas.js",
     "units.js",
   ].map((file) => [join(built, "common", file), `assets/common/${file}`] as const),
   [join(built, "clients", "js", "src"), "assets/js/src"],

@@ -1,5 +1,6 @@
 /** Reads a schema's text, and describes refusals and trials, in the same way for the CLI, the dashboard and the node. */
 import { formatCount, formatNumber } from "./format.js";
+import { describePublisher, type PublisherFields } from "./publisher-text.js";
 
 /** Parses the text of a schema. The error for text that is not JSON begins with `name`, and gives the place. */
 export function parseSchema(text: string, name: string): unknown {
@@ -48,17 +49,10 @@ function offsetOf(text: string, fault: string): number | undefined {
   return low;
 }
 
-/** The publisher of an invalid message. A name that is not recorded is missing or empty. */
-interface Publisher {
-  readonly user?: string;
-  readonly clientId?: string;
-  readonly bridge?: string;
-}
-
-/** Returns a text such as "client truck-7 of user fleet", or "" if no name is recorded. */
-export function publisherText({ user, clientId, bridge }: Publisher): string {
-  if (bridge) return `bridge ${bridge}`;
-  return [clientId && `client ${clientId}`, user && `user ${user}`].filter(Boolean).join(" of ");
+/** Describes who sent an invalid message. A name that is not recorded is missing or empty. */
+export function publisherText({ user, clientId, bridge }: PublisherFields): string {
+  const names = { ...(user && { user }), ...(clientId && { clientId }), ...(bridge && { bridge }) };
+  return describePublisher(user || clientId || bridge ? names : null);
 }
 
 interface Example {

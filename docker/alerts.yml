@@ -241,6 +241,12 @@ groups:
         annotations:
           summary: "a shared subscription has the problem {{ $labels.kind }}; jangada doctor names it, with the remedy"
 
+      - alert: JangadaInvalidPayloads
+        expr: max by (job, namespace) (jangada:problems{kind="invalid_payloads"})
+        labels: { severity: ticket }
+        annotations:
+          summary: "a schema has refused a message; jangada schema ls names the publisher and the field"
+
       - alert: JangadaLoginServiceFailing
         expr: max without (kind, severity) (jangada:node_problems{kind="login_service", severity="critical"})
         for: 2m

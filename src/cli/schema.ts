@@ -124,7 +124,7 @@ async function schemasAt(base: URL, filter?: string): Promise<readonly Wire.Topi
 function cellsOf({ filter, refused, lastRefusal: last }: Wire.TopicSchema): readonly string[] {
   const cells = [filter, `${refused} refused`];
   if (last === null) return cells;
-  return [...cells, `last at ${timeText(last.at)}`, publisherText(last) || "-", last.topic, last.reason];
+  return [...cells, `last at ${timeText(last.at)}`, publisherText(last), last.topic, last.reason];
 }
 
 async function list(base: URL, _args: readonly string[], given: SchemaOptions): Promise<void> {

@@ -53,7 +53,7 @@ it("ls, the client report and doctor name the device and the field of a refusal"
   onTestFinished(() => device.endAsync());
   for (const lat of ["a", "b"]) await device.publishAsync("trucks/7", JSON.stringify({ lat }), { qos: 1 });
   expect((await say("schema", "ls")).out).toMatch(
-    /^trucks\/\+\t2 refused\t.*\tclient truck-7\ttrucks\/7\t.*lat/m,
+    /^trucks\/\+\t2 refused\t.*\tanonymous, client truck-7\ttrucks\/7\t.*lat/m,
   );
   expect((await say("clients", "show", "truck-7")).out).toMatch(/invalid_payload.*lat.*2 times/);
   expect(JSON.stringify(await examineNode(new URL(node.url)))).toMatch(

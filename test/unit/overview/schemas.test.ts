@@ -22,7 +22,7 @@ it("a refusal is a warning for 15 minutes, for viewers who may read its topic", 
       severity: "warning",
       topics: ["a/1"],
       cause: expect.stringMatching(
-        /a\/\+ has refused 3 messages.*client x\\u001b of user ana.*lat is missing/,
+        /a\/\+ has refused 3 messages.*user ana, client "x\\u001b".*lat is missing/,
       ),
     },
   ]);

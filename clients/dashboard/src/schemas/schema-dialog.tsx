@@ -61,22 +61,21 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
   const runAction = useRunAction();
   /** The draft whose trial is shown, or the reason why the fields make none. An edit clears it. */
   const [tried, setTried] = useState<Draft | string | null>(null);
-  const draftOf = (value: Values): Draft => {
+  const draftOf = (value: Values): Draft | string => {
     const filter = saved?.filter ?? value("filter").trim();
-    if (filter === "") throw new Error("Enter a topic or a filter.");
-    return { filter, schema: parseSchema(value("schema"), "The schema") };
-  };
-  const check = (form: HTMLFormElement | null, clicks: number): void => {
-    if (form === null || clicks > 1 || !form.reportValidity()) return;
+    if (filter === "") return "Enter a topic or a filter.";
     try {
-      setTried(draftOf(valuesOf(form)));
+      return { filter, schema: parseSchema(value("schema"), "The schema") };
     } catch (error) {
-      setTried(messageOf(error));
+      return messageOf(error);
     }
   };
+  const check = (form: HTMLFormElement | null, clicks: number): void => {
+    if (clicks <= 1 && form?.reportValidity()) setTried(draftOf(valuesOf(form)));
+  };
   const save = async (value: Values): Promise<void> => {
-    setTried(null);
     const draft = draftOf(value);
+    if (typeof draft === "string") return setTried(draft);
     const trial = await trialPage(draft);
     const replaced = saved === undefined ? await readSchemas({ filter: draft.filter }) : [];
     const [waiting] = waitingExamples(trial);

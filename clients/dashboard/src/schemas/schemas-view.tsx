@@ -119,7 +119,7 @@ export function SchemasView({ identity }: ViewProps): VNode {
           empty=""
         />
       )}
-      <p class="hint">
+      <p class="hint schemas-note">
         A payload must match the JSON Schema with the most specific filter for its topic, or it is refused. If
         its publisher cannot be told, as at QoS 0, it is kept as a dead letter in{" "}
         {mayReadTopic(identity, DEAD_LETTERS) ? (

@@ -35,7 +35,7 @@ export function Publish({ topic, remedy, ...rest }: PublishProps & { readonly re
   );
 }
 
-/** A `catch` handler that says that a schema is the cause, because the node's reason names only the field. */
+/** A `catch` handler that puts the outcome before a schema's reason, which begins with the field. */
 function explainInvalid(error: unknown): never {
   if (!(error instanceof JangadaError) || error.code !== "invalid_payload") throw error;
   throw new Error(`not published, because the topic's schema refuses the payload: ${error.message}`);

@@ -19,11 +19,10 @@ export function* schemaProblems(
 ): Iterable<OverviewProblem> {
   for (const { filter, refused, lastRefusal: last } of schemas) {
     if (last === null || nowMs - last.atMs >= RECENT_MS || !mayRead(last.topic)) continue;
-    const publisher = publisherText(last);
     yield problem("invalid_payloads", false, {
       subject: filter,
       topics: [last.topic],
-      cause: `The schema for ${filter} has refused ${formatCount(refused, "message")} since it was set. The last${publisher && `, from ${publisher},`} failed because ${last.reason}.`,
+      cause: `The schema for ${filter} has refused ${formatCount(refused, "message")} since it was set. The last (${publisherText(last)}) failed because ${last.reason}.`,
       remedy: `Correct the publisher, or change the schema. Messages whose publisher cannot be told are kept in \`${DEAD_TOPIC_OF_SCHEMAS}\`.`,
     });
   }
