@@ -13,7 +13,7 @@ import { blocks, code, joined, list, sentence } from "./markdown.js";
 const SECTIONS = Object.entries({
   Problems: /^jangada_(node_)?problems/,
   "Messages and topics":
-    /^jangada_(message|publish|delivery|topic|retained|queued|refused|requests|commands)/,
+    /^jangada_(message|publish|delivery|topic|retained|schemas|queued|refused|requests|commands)/,
   "Clients and sessions":
     /^jangada_(connections|subscriptions|session|share|wills|presence|lag|client|writers)/,
   "Consumers, webhooks and bridges": /^jangada_(consumer|bridge)/,
