@@ -51,8 +51,19 @@ it("an administrator adds a schema, finds the device and the field that break it
   await ui.shows(".notice.failure", "lat");
 
   await ui.visit("schemas");
+  await ui.tap(/^Check the schema/);
+  await ui.shows("dialog", '"lat" is missing');
+  await ui.tap("Done");
+  await ui.tap(/^Edit the schema/);
+  expect(await ui.dialog.getByRole("textbox").inputValue()).toContain('"required"');
+  await ui.fill({ "JSON Schema": '{ "requird": ["lat"] }' });
+  await ui.tap("Save");
+  await ui.shows("dialog [role=alert]", "requird");
+  await ui.dialog.getByLabel("Go ahead all the same").check();
+  await ui.tap("Save");
+  await ui.shows("td[data-name=Refused]", "0");
   await ui.tap(/^Remove: /);
   await ui.dialog.getByRole("button", { name: "Remove" }).dblclick();
   await ui.shows("main", "There are no schemas");
-  expect(writes).toEqual(["PUT", "DELETE"]);
+  expect(writes).toEqual(["PUT", "PUT", "DELETE"]);
 });
