@@ -3,11 +3,16 @@
  * installing `@types/node`.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { Jangada } from "jangada";
+import type { AnyTopics, Jangada, TopicDeclaration } from "jangada";
 import type { Authenticate } from "../services/security/login-question.js";
 import type { BrokerSettings } from "./settings.js";
 
-export interface BrokerOptions extends BrokerSettings {
+export interface BrokerOptions<Declared extends TopicDeclaration = AnyTopics> extends BrokerSettings {
+  /**
+   * The result of `defineTopics`, for the broker's `client`. To make the broker enforce it for all publishers, also
+   * call `client.schemas.apply`.
+   */
+  readonly topics?: Declared | undefined;
   /**
    * The broker's memory limit within this process, in bytes or as a string such as "512MiB". At the limit,
    * the broker rejects requests that need more memory. The default is 1 GiB, or half of the container's
@@ -71,12 +76,12 @@ type Listen<Self> = <Name extends keyof BrokerEvents>(
   listener: (...values: BrokerEvents[Name]) => void,
 ) => Self;
 
-export interface Broker extends Addresses, AsyncDisposable {
+export interface Broker<Declared extends TopicDeclaration = AnyTopics> extends Addresses, AsyncDisposable {
   /**
    * A client for this broker, authenticated as an administrator. Its subscriptions end when the broker
    * closes.
    */
-  readonly client: Jangada;
+  readonly client: Jangada<Declared>;
   /**
    * The absolute path of the data directory. It is `null` for an edge node, which serves clients but stores
    * nothing on disk.

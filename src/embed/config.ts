@@ -25,7 +25,7 @@ const BY_OPTION: ReadonlyMap<string, NamedSetting> = new Map(
 );
 
 /** The `startBroker` options that are handled in the application's thread, and are not node settings. */
-const OTHER_OPTIONS = ["logger", "authenticate", "signal"];
+const OTHER_OPTIONS = ["logger", "authenticate", "signal", "topics"];
 
 /**
  * An embedded broker picks free ports by default, so that it cannot conflict with the application or another

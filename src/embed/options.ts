@@ -30,7 +30,7 @@ export function checkedOptions(options: BrokerOptions): CheckedOptions {
       "invalid_option",
       "startBroker takes an object of options, such as { mqttPort: 1883 }",
     );
-  const { memory, logger, authenticate, signal, ...rest } = options;
+  const { memory, logger, authenticate, signal, topics, ...rest } = options;
   const levels = ["debug", "info", "warn", "error"] as const;
   if (logger !== undefined && !levels.every((level) => typeof logger?.[level] === "function"))
     refuse("logger", "must have the methods debug, info, warn and error, as console and pino do");
@@ -38,6 +38,8 @@ export function checkedOptions(options: BrokerOptions): CheckedOptions {
     refuse("authenticate", "must be a function");
   if (signal !== undefined && typeof signal?.addEventListener !== "function")
     refuse("signal", "must be an AbortSignal");
+  if (topics !== undefined && !(typeof topics?.match === "function" && topics.schemas))
+    refuse("topics", "must be the result of defineTopics");
   const given = Object.entries(rest).filter(([, value]) => value !== undefined);
   const settings = Object.fromEntries(given.map(([name, value]) => [name, settingOf(name, value)]));
   return { memory: memoryOf(memory), logger, authenticate, signal, settings };

@@ -3,7 +3,7 @@
  * docs/web/embedding.md.
  */
 import { EventEmitter } from "node:events";
-import { Jangada } from "jangada";
+import { type AnyTopics, Jangada, type TopicDeclaration } from "jangada";
 import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.js";
 import { DirectFetch } from "./direct-fetch.js";
 import { log } from "./log.js";
@@ -33,7 +33,9 @@ export type { BrokerSettings } from "./settings.js";
  * directory, serves only its own `client`, and logs nothing. It keeps the process alive until it is closed. If
  * startup fails, it cleans up and rejects with `BrokerError`, or with the abort reason of `signal`.
  */
-export async function startBroker(options: BrokerOptions = {}): Promise<Broker> {
+export async function startBroker<Declared extends TopicDeclaration = AnyTopics>(
+  options: BrokerOptions<Declared> = {},
+): Promise<Broker<Declared>> {
   const checked = checkedOptions(options);
   const { settings, logger, signal } = checked;
   const script = threadScript();
@@ -56,7 +58,9 @@ export async function startBroker(options: BrokerOptions = {}): Promise<Broker> 
   const ready = await readyUnlessAborted(thread, signal);
   if (ready !== null) {
     const dataDir = isEdge ? null : (folder ?? String(settings["dataDir"]));
-    return Object.assign(new RunningBroker(thread, ready, ended, logger), ready.addresses, { dataDir });
+    return Object.assign(new RunningBroker(thread, ready, ended, logger, options.topics), ready.addresses, {
+      dataDir,
+    });
   }
   const failure = await ended;
   signal?.throwIfAborted();
@@ -91,10 +95,11 @@ class RunningBroker extends EventEmitter {
     { addresses, secret }: Ready,
     ended: Promise<BrokerError | null>,
     logger: BrokerLogger | undefined,
+    topics: TopicDeclaration | undefined,
   ) {
     super();
     const direct = new DirectFetch();
-    this.client = new Jangada(addresses.url, { token: secret, fetch: direct.fetch });
+    this.client = new Jangada(addresses.url, { token: secret, fetch: direct.fetch, topics });
     this.#thread = thread;
     this.#closed = ended.then(async (failure) => {
       await this.client.close();

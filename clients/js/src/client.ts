@@ -9,13 +9,14 @@ import { DenyRules } from "./administration/deny-rules.js";
 import { Imports } from "./administration/imports.js";
 import { RetentionRules } from "./administration/retention.js";
 import { Revocations } from "./administration/revocations.js";
+import { Schemas } from "./administration/schemas.js";
 import { Shares } from "./administration/shares.js";
 import { Topics } from "./administration/topics.js";
 import { type Trace, type TraceOptions, trace } from "./administration/trace.js";
 import { Users } from "./administration/users.js";
 import { type Identity, identityAt, logIn, logOut } from "./authentication/login.js";
 import { createTicket, TICKET_OPTIONS, type Ticket, type TicketOptions } from "./authentication/tickets.js";
-import { JangadaError } from "./base/errors.js";
+import { JangadaError, withUnknownOutcome } from "./base/errors.js";
 import { type CloseOptions, Lifetime } from "./base/lifetime.js";
 import { refuse } from "./base/options.js";
 import { RequestLocal } from "./base/request-local.js";
@@ -39,11 +40,13 @@ import {
   type SeriesOptions,
 } from "./history/series.js";
 import { type ConsumeOptions, consume, consumeBatches, type Job, type Worker } from "./jobs/consume.js";
+import type { AnyTopics, FiltersOf, NamesIn, Received, ValueFor } from "./messages/declared-types.js";
 import { TopicMessage } from "./messages/message.js";
 import {
   type AnySchema,
   type Checked,
   checked,
+  checkedTopics,
   checkSchema,
   type InputOf,
   type InvalidOptions,
@@ -53,10 +56,18 @@ import {
   type Read,
   type Returned,
   type Schema,
+  type TopicDeclaration,
   type WithSchema,
   type Written,
 } from "./messages/schema.js";
 import { ContentionBackoff } from "./publishing/contention-backoff.js";
+import {
+  type DeclaredMessages,
+  type IfDeclared,
+  type MergePatch,
+  type PayloadOf,
+  withDeclared,
+} from "./publishing/declared-writes.js";
 import type { Delayed, DelayOptions, NoDelay } from "./publishing/delays.js";
 import { type AnyBatch, Publisher } from "./publishing/publisher.js";
 import {
@@ -115,26 +126,35 @@ import type { SubscribeOptions } from "./subscribing/subscribing.js";
 import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
 import { type PresencesOptions, Subscriptions } from "./subscriptions.js";
 import type { WatchOptions } from "./watching/watch.js";
-import type { WatchedValues } from "./watching/watched-values.js";
+import type { Watched, WatchedValues } from "./watching/watched-values.js";
 import { WriteQueue } from "./writes/write-queue.js";
 import { AFTER_EARLIER, Writer } from "./writes/writer.js";
 
 /**
- * The client's authentication options. In a browser, a client without a token or password uses the session
+ * The client's credentials and declared topics. In a browser, a client without a token or password uses the session
  * cookie set by `logIn`.
  */
-export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
+export interface ClientOptions<Declared extends TopicDeclaration = AnyTopics>
+  extends Omit<Credentials, "isTicket"> {
+  /**
+   * The result of `defineTopics`. A call that has no `schema` option then uses the schema that is declared for each
+   * topic, to validate payloads and to infer their types.
+   */
+  readonly topics?: Declared | undefined;
+}
 
 /** The hidden option with which `as` gives a view its client. */
 const PARENT = Symbol("parent");
 
-export class Jangada {
+export class Jangada<Declared extends TopicDeclaration = AnyTopics> {
   /** Lists, creates, updates and deletes topics. */
   readonly topics: Topics;
   /** Imports old readings into the time series of topics. */
   readonly imports: Imports;
   /** Sets, lists, deletes and explains retention rules. */
   readonly retention: RetentionRules;
+  /** Manages the JSON Schemas with which the cluster validates payloads. */
+  readonly schemas: Schemas;
   /** Manages alarm rules. The alarms themselves are published as messages under `$alarms/`. */
   readonly alarms: Alarms;
   /** Manages consumers, including webhooks and bridges, and their failed jobs. */
@@ -160,6 +180,7 @@ export class Jangada {
   readonly #nodes: Nodes;
   readonly #credentials: Credentials;
   readonly #hasAddresses: boolean;
+  readonly #declared: TopicDeclaration | undefined;
   readonly #callers: Callers;
   readonly #lifetime: Lifetime;
   readonly #backoff: ContentionBackoff;
@@ -174,36 +195,39 @@ export class Jangada {
    * fails over to the next node when one is down. `nodes` defaults to the page's origin in a browser, and to
    * `http://127.0.0.1:8080` elsewhere. Throws `invalid_request` for an invalid URL or malformed credentials.
    */
-  constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
+  constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions<Declared> = {}) {
     const parent = (options as { readonly [PARENT]?: Jangada })[PARENT];
     this.#callers = new Callers(checkedCredentials(options), parent !== undefined);
     this.#credentials = this.#callers.credentials;
+    this.#declared = checkedTopics(options.topics);
     if (parent === undefined) {
       this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
       this.#hasAddresses = nodes !== undefined;
       this.#lifetime = new Lifetime();
       this.#backoff = new ContentionBackoff();
       this.#writer = new Writer(this.#nodes, new RequestLocal(() => new WriteQueue()), this.#callers);
-      this.#publisher = new Publisher(this.#writer);
+      this.#publisher = new Publisher(this.#writer, this.#declared);
     } else {
       this.#nodes = parent.#nodes;
       this.#hasAddresses = parent.#hasAddresses;
       this.#lifetime = new Lifetime(parent.#lifetime);
       this.#backoff = parent.#backoff;
       this.#writer = parent.#writer.as(this.#callers);
-      this.#publisher = new Publisher(this.#writer, parent.#publisher);
+      this.#publisher = new Publisher(this.#writer, this.#declared, parent.#publisher);
     }
     this.#calls = new Calls(this.#nodes, this.#callers, this.#lifetime);
     this.#subscriptions = new Subscriptions({
       nodes: this.#nodes,
       credentials: this.#credentials,
       hasAddresses: this.#hasAddresses,
+      topics: this.#declared,
     });
     this.#replies = new Replies(this.#calls, this.#publisher);
     const send = this.#calls.manage;
     this.topics = new Topics(send);
     this.imports = new Imports(send);
     this.retention = new RetentionRules(send);
+    this.schemas = new Schemas(send);
     this.alarms = new Alarms(send);
     this.consumers = new Consumers(send);
     this.delayed = new DelayedMessages(send);
@@ -224,11 +248,17 @@ export class Jangada {
    * client's nodes, connections and `fetch`, and it need not be closed. Closing it ends only its own calls and
    * subscriptions. Throws `invalid_request` if there is no token.
    */
-  as(token: Token): Jangada {
+  as(token: Token): Jangada<Declared> {
     if (typeof token !== "function" && (typeof token !== "string" || token.trim() === ""))
       refuse("as needs a token, or a function that returns one");
     const { fetch, withCredentials } = this.#credentials;
-    const options = { token, fetch, withCredentials, [PARENT]: this };
+    const options = {
+      token,
+      fetch,
+      withCredentials,
+      topics: this.#declared as Declared | undefined,
+      [PARENT]: this,
+    };
     return new Jangada(undefined, options);
   }
 
@@ -314,9 +344,9 @@ export class Jangada {
    * Stores a delayed message, which is published exactly once when it is due, or a schedule, which publishes
    * the message at each occurrence. Throws `JangadaError`.
    */
-  publish(
-    topic: string,
-    payload: Payload,
+  publish<Topic extends string>(
+    topic: Topic,
+    payload: PayloadOf<Declared, Topic>,
     options: PublishOptions & DelayOptions & NoSchema,
   ): Promise<Delayed>;
   /**
@@ -324,12 +354,12 @@ export class Jangada {
    * retries are deduplicated, so they never publish it twice. Calls to one topic are stored in call order,
    * awaited or not. Throws `JangadaError`.
    */
-  publish(
-    topic: string,
-    payload: Payload,
+  publish<Topic extends string>(
+    topic: Topic,
+    payload: PayloadOf<Declared, Topic>,
     options?: PublishOptions & Conditional & NoDelay & NoSchema,
   ): Promise<Published>;
-  publish(topic: string, payload: Payload, options: AnyPublish = {}): Promise<Published | Delayed> {
+  publish(topic: string, payload: unknown, options: AnyPublish = {}): Promise<Published | Delayed> {
     return this.#calls.change("publish", options, PUBLISH_OPTIONS, (own) =>
       this.#publisher.publish(topic, payload, own),
     );
@@ -354,23 +384,23 @@ export class Jangada {
     options: BatchOptions & NoDelay & WithSchema<Of>,
   ): Promise<PublishedBatch>;
   /** Stores a delayed batch, whose payloads are published together when it is due. Throws `JangadaError`. */
-  publishBatch(
-    topic: string,
-    payloads: readonly Payload[],
+  publishBatch<Topic extends string>(
+    topic: Topic,
+    payloads: readonly PayloadOf<Declared, Topic>[],
     options: BatchOptions & DelayOptions & NoSchema,
   ): Promise<Delayed>;
   /**
    * Publishes up to 10,000 payloads atomically and in order. Each is one line of text or a JSON value. Throws
    * `JangadaError`.
    */
-  publishBatch(
-    topic: string,
-    payloads: readonly Payload[],
+  publishBatch<Topic extends string>(
+    topic: Topic,
+    payloads: readonly PayloadOf<Declared, Topic>[],
     options?: BatchOptions & NoDelay & NoSchema,
   ): Promise<PublishedBatch>;
   publishBatch(
     topic: string,
-    payloads: readonly Payload[],
+    payloads: readonly unknown[],
     options: AnyBatch = {},
   ): Promise<PublishedBatch | Delayed> {
     return this.#calls.change("publishBatch", options, PUBLISH_OPTIONS, (own) =>
@@ -402,13 +432,16 @@ export class Jangada {
   consume<Of extends Schema>(
     consumer: string,
     options: ConsumeOptions & WithSchema<Of> & InvalidOptions,
-  ): AsyncGenerator<Checked<Job, OutputOf<Of>>, void, void>;
+  ): AsyncGenerator<Checked<Job<Declared>, OutputOf<Of>>, void, void>;
   /**
    * Yields jobs from a consumer, which distributes them among its workers. The loop reconnects and fails over
    * automatically. It extends a job's lease until you call `done`, `retry` or `dead`, or move on to the next
    * job. An unacknowledged job is redelivered. Throws `JangadaError` on a non-retryable error.
    */
-  consume(consumer: string, options?: ConsumeOptions): AsyncGenerator<Job, void, void>;
+  consume(
+    consumer: string,
+    options?: ConsumeOptions & InvalidOptions,
+  ): AsyncGenerator<Received<Declared, string, Job<Declared>>, void, void>;
   consume(consumer: string, options: ConsumeOptions = {}, extra?: unknown): AsyncGenerator<Job, void, void> {
     warnOfMisuse("consume", [options, extra]);
     return consume(this.#worker(), consumer, options);
@@ -418,7 +451,10 @@ export class Jangada {
    * Like `consume`, but yields the jobs of each pull together, for work such as a bulk insert. It does not wait
    * for a batch to fill. Acknowledge each job before you move on to the next batch.
    */
-  consumeBatches(consumer: string, options?: ConsumeOptions): AsyncGenerator<Job[], void, void>;
+  consumeBatches(
+    consumer: string,
+    options?: ConsumeOptions & InvalidOptions,
+  ): AsyncGenerator<Received<Declared, string, Job<Declared>>[], void, void>;
   consumeBatches(
     consumer: string,
     options: ConsumeOptions = {},
@@ -435,6 +471,7 @@ export class Jangada {
       lifetime: this.#lifetime,
       ask: this.#calls.ask,
       writer: this.#writer,
+      topics: this.#declared,
     };
   }
 
@@ -446,6 +483,11 @@ export class Jangada {
     filters: Subscribed,
     options: SubscribeOptions & WithSchema<Of> & InvalidOptions,
   ): PendingSubscription<Checked<TopicMessage, OutputOf<Of>>>;
+  /** Subscribes like the plain form. A message of a declared topic is validated, and has `value`. */
+  subscribe<const Filters extends Subscribed>(
+    filters: Filters,
+    options?: SubscribeOptions & InvalidOptions,
+  ): PendingSubscription<Received<Declared, NamesIn<Filters>, TopicMessage>>;
   /**
    * Subscribes to one or more topics or filters (`+` matches one level, `#` all remaining levels). Await the
    * result to be sure that it receives everything published afterwards. The subscription reconnects and fails
@@ -459,7 +501,16 @@ export class Jangada {
     extra?: unknown,
   ): PendingSubscription<TopicMessage> {
     warnOfMisuse("subscribe", [options, extra]);
-    const messages = (all: SubscribeOptions) => onlyValid(this.#subscriptions.messages(filters, all), all);
+    return this.#subscribe(filters, options, this.#declared);
+  }
+
+  #subscribe(
+    filters: Subscribed,
+    options: SubscribeOptions,
+    topics?: TopicDeclaration,
+  ): PendingSubscription<TopicMessage> {
+    const messages = (all: SubscribeOptions) =>
+      onlyValid(this.#subscriptions.messages(filters, all), { ...all, topics });
     return subscription((own) => messages({ ...options, ...own }), options, this.#lifetime);
   }
 
@@ -470,6 +521,11 @@ export class Jangada {
     filters: Subscribed,
     options: WatchOptions & WithSchema<Of> & InvalidOptions,
   ): PendingSubscription<WatchedValues<OutputOf<Of>>>;
+  /** Watches like the plain form. The value of a declared topic is its schema's output. */
+  watch<const Filters extends Subscribed>(
+    filters: Filters,
+    options?: WatchOptions & InvalidOptions,
+  ): PendingSubscription<Watched<Declared, NamesIn<Filters>>>;
   /**
    * Yields a map from each matching topic to its retained value, which is parsed JSON or else text: first when it is
    * complete, and then after each change. A slow loop gets the newest map. Once the connection is back and writes have
@@ -535,6 +591,11 @@ export class Jangada {
     filters: string | readonly string[],
     options: HistoryOptions & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<TopicMessage, OutputOf<Of>>, void, void>;
+  /** Yields stored messages like the plain form. One of a declared topic is validated, and has `value`. */
+  history<const Filters extends string | readonly string[]>(
+    filters: Filters,
+    options?: HistoryOptions & InvalidOptions,
+  ): AsyncGenerator<Received<Declared, NamesIn<Filters>, TopicMessage>, void, void>;
   /**
    * Yields the stored messages of topics or filters, oldest first. Throws `invalid_cursor` for an invalid
    * event id. Throws `topic_not_found` only when reading a single topic without `last` or `since`.
@@ -554,7 +615,7 @@ export class Jangada {
       filters,
       options,
     );
-    return onlyValid(messages, { ...options, throwsOnAbort: true });
+    return onlyValid(messages, { ...options, topics: this.#declared, throwsOnAbort: true });
   }
 
   /**
@@ -581,6 +642,11 @@ export class Jangada {
     filters: string | readonly string[],
     options: RetainedOptions & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<TopicMessage, OutputOf<Of>>, void, void>;
+  /** Yields retained messages like the plain form. One of a declared topic is validated, and has `value`. */
+  retainedMessages<const Filters extends string | readonly string[]>(
+    filters: Filters,
+    options?: RetainedOptions & InvalidOptions,
+  ): AsyncGenerator<Received<Declared, NamesIn<Filters>, TopicMessage>, void, void>;
   /** Yields the retained messages of the matching topics. */
   retainedMessages(
     filters: string | readonly string[],
@@ -594,7 +660,7 @@ export class Jangada {
     warnOfMisuse("retainedMessages", [options, extra]);
     return onlyValid(
       retainedMessages((path, query) => this.#calls.get(path, query, options.signal), filters, options),
-      { ...options, throwsOnAbort: true },
+      { ...options, topics: this.#declared, throwsOnAbort: true },
     );
   }
 
@@ -610,12 +676,15 @@ export class Jangada {
    * Returns a topic's retained message, or `undefined` if there is none. Pass its `version` as `ifVersion`
    * for a compare-and-swap.
    */
-  retained(topic: string, options?: RetainedOptions): Promise<TopicMessage | undefined>;
+  retained<Topic extends string>(
+    topic: Topic,
+    options?: RetainedOptions,
+  ): Promise<Received<Declared, Topic, TopicMessage> | undefined>;
   retained(topic: string, options: RetainedOptions & AnySchema = {}): Promise<TopicMessage | undefined> {
     return this.#calls.run(options, async (own) => {
       checkSchema(own.schema);
       const message = await readRetained(this.#calls.ask, topic, own);
-      return message && checked(message, own);
+      return message && checked(message, { ...own, topics: this.#declared });
     });
   }
 
@@ -625,15 +694,21 @@ export class Jangada {
       "clear",
       options,
       PUBLISH_OPTIONS,
-      (own) => this.publish(topic, "", { ...own, retain: true }),
+      (own) => (this as Jangada).publish(topic, "", { ...own, retain: true }),
       "removes",
     );
   }
 
   /**
    * Applies `changes` to a topic's retained message as a JSON Merge Patch (RFC 7396), and resolves with the
-   * resulting message. Throws `JangadaError`.
+   * resulting message. Throws `JangadaError`. If the result was stored but fails the topic's declared schema, the
+   * error is `invalid_payload` with `mayBeDone`.
    */
+  patch<Topic extends string>(
+    topic: Topic,
+    changes: object & MergePatch<PayloadOf<Declared, Topic, unknown>>,
+    options?: PatchOptions,
+  ): Promise<Received<Declared, Topic, TopicMessage>>;
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
     const record = await this.#calls.change("patch", options, PATCH_OPTIONS, (own) =>
       this.#writer.run([topic], own, {
@@ -641,7 +716,10 @@ export class Jangada {
         send: (ask, { body }, timeoutMs) => sendPatch(ask, topic, body, { ...own, timeoutMs }),
       }),
     );
-    return new TopicMessage(record, true);
+    const checking = { topics: this.#declared, signal: options.signal };
+    return checked(new TopicMessage(record, true), checking).catch((failure: unknown) => {
+      throw failure instanceof JangadaError ? withUnknownOutcome(failure) : failure;
+    });
   }
 
   /**
@@ -653,13 +731,19 @@ export class Jangada {
     change: Change<OutputOf<Of>, Stored>,
     options: UpdateOptions & WithSchema<Of>,
   ): Promise<Updated<OutputOf<Of>>>;
+  /** Updates the retained JSON value of a declared topic, validating both the old and the new value. */
+  update<Topic extends string, const Stored extends Returned<PayloadOf<Declared, Topic>>>(
+    topic: IfDeclared<Declared, Topic, Topic, never>,
+    change: Change<ValueFor<Declared, FiltersOf<Declared, Topic>>, Stored>,
+    options?: UpdateOptions & NoSchema,
+  ): Promise<Updated<ValueFor<Declared, FiltersOf<Declared, Topic>>>>;
   /**
    * Replaces a topic's retained JSON value with the result of `change`, using compare-and-swap. `change` runs
    * again after each conflict with another writer, but the update is applied exactly once. Throws
    * `JangadaError`, or whatever `change` throws.
    */
-  update<Value>(
-    topic: string,
+  update<Value, Topic extends string = string>(
+    topic: IfDeclared<Declared, Topic, never, Topic>,
     change: Change<Value>,
     options?: UpdateOptions & NoSchema,
   ): Promise<Updated<Value>>;
@@ -671,7 +755,11 @@ export class Jangada {
     return this.#calls.change("update", options, UPDATE_OPTIONS, (own) =>
       this.#writer.run([topic], own, {
         ...AFTER_EARLIER,
-        send: (ask, _, timeoutMs) => update(ask, this.#backoff, topic, change, { ...own, timeoutMs }),
+        send: (ask, _, timeoutMs) =>
+          update(ask, this.#backoff, topic, change, {
+            ...withDeclared(this.#declared, topic, own),
+            timeoutMs,
+          }),
       }),
     );
   }
@@ -680,8 +768,11 @@ export class Jangada {
    * Checks conditions, publishes messages and acknowledges jobs atomically: either all parts take effect
    * exactly once, or none does. Throws `JangadaError`, whose `part` identifies the part that failed.
    */
-  transaction<const Schemas extends readonly unknown[]>(
-    parts: Transaction<Schemas>,
+  transaction<
+    const Schemas extends readonly unknown[],
+    const Names extends readonly string[] = readonly string[],
+  >(
+    parts: Transaction<Schemas> & DeclaredMessages<Declared, Names>,
     options?: CallOptions,
   ): Promise<Committed>;
   transaction(parts: Transaction, options: CallOptions = {}): Promise<Committed> {
@@ -697,23 +788,24 @@ export class Jangada {
   request<
     RequestSchema extends Schema | undefined = undefined,
     ReplySchema extends Schema | undefined = undefined,
+    Topic extends string = string,
   >(
-    topic: string,
-    payload: Written<RequestSchema, Payload | undefined>,
+    topic: Topic,
+    payload: Written<RequestSchema, PayloadOf<Declared, Topic, Payload | undefined>>,
     options: RequestOptions & RequestSchemas<RequestSchema, ReplySchema>,
   ): Promise<Read<Reply, ReplySchema>>;
   /**
    * Publishes a request at most once, and resolves with its reply. Throws `JangadaError`, for example with
    * the code `no_reply`. If the error's `mayBeDone` is set, a responder may have processed the request.
    */
-  request(
-    topic: string,
-    payload?: Payload,
+  request<Topic extends string>(
+    topic: Topic,
+    payload?: PayloadOf<Declared, Topic>,
     options?: RequestOptions & RequestSchemas<undefined, undefined>,
   ): Promise<Reply>;
   request(topic: string, payload?: unknown, options: RequestOptions & RequestSchemas = {}): Promise<Reply> {
     return this.#calls.change("request", options, REQUEST_OPTIONS, (own) =>
-      request(this.#writer, topic, payload, own),
+      request(this.#writer, topic, payload, withDeclared(this.#declared, topic, own)),
     );
   }
 
@@ -726,9 +818,15 @@ export class Jangada {
     RequestSchema extends Schema | undefined = undefined,
     ReplySchema extends Schema | undefined = undefined,
     const Result extends Returned<Written<ReplySchema, unknown>> = Returned<Written<ReplySchema, unknown>>,
+    const Filters extends string | readonly string[] = string | readonly string[],
   >(
-    filters: string | readonly string[],
-    handler: RequestHandler<Read<TopicMessage, RequestSchema>, Result>,
+    filters: Filters,
+    handler: RequestHandler<
+      [RequestSchema] extends [Schema]
+        ? Read<TopicMessage, RequestSchema>
+        : Received<Declared, NamesIn<Filters>, TopicMessage>,
+      Result
+    >,
     options?: RespondOptions & RequestSchemas<RequestSchema, ReplySchema>,
   ): Responder;
   respond(
@@ -736,14 +834,14 @@ export class Jangada {
     handler: RequestHandler<never>,
     options: RespondOptions & RequestSchemas = {},
   ): Responder {
-    // Remove `schema` from the subscription's options. The subscription would skip a request that fails
+    // The subscription gets neither `schema` nor the declared topics. It would skip a request that fails
     // validation, but the requester should get an error reply.
     const { schema: _, ...subscribing } = options;
     return respond(
-      this.subscribe(filters, { onGap: warnOfMissedRequests, ...subscribing }),
+      this.#subscribe(filters, { onGap: warnOfMissedRequests, ...subscribing }),
       handler as RequestHandler,
       this.#replies.replier(options),
-      options,
+      { ...options, topics: this.#declared },
       this.#lifetime,
     );
   }

@@ -67,6 +67,13 @@ export type {
 } from "./administration/retention.js";
 export type { NewRevocation, Revocation, Revocations, RevokedTokens } from "./administration/revocations.js";
 export type {
+  SchemaChange,
+  SchemaSource,
+  Schemas,
+  SchemaTrial,
+  TopicSchema,
+} from "./administration/schemas.js";
+export type {
   Group,
   GroupChange,
   GroupSettings,
@@ -97,14 +104,25 @@ export type { Fetch, Token } from "./credentials/credentials.js";
 export type { HistoryOptions, RetainedOptions } from "./history/history.js";
 export type { Series, SeriesList, SeriesListOptions, SeriesOptions, SeriesPoint } from "./history/series.js";
 export type { ConsumeOptions, DoneOptions, Job, RetryOptions } from "./jobs/consume.js";
+export type { AnyTopics, Received } from "./messages/declared-types.js";
+export { defineTopics } from "./messages/define-topics.js";
 export {
   type MessageRecord,
   type Publisher,
   type PublisherOptions,
   TopicMessage,
 } from "./messages/message.js";
-export type { Checked, InputOf, InvalidOptions, OnInvalid, OutputOf, Schema } from "./messages/schema.js";
+export type {
+  Checked,
+  InputOf,
+  InvalidOptions,
+  OnInvalid,
+  OutputOf,
+  Schema,
+  TopicDeclaration,
+} from "./messages/schema.js";
 export { topic } from "./messages/topic.js";
+export type { PayloadOf } from "./publishing/declared-writes.js";
 export type { Delayed, DelayOptions } from "./publishing/delays.js";
 export type {
   BatchOptions,
@@ -137,4 +155,4 @@ export type { PresencesOptions } from "./subscriptions.js";
 export { onLoginChange } from "./tabs/login-changes.js";
 export { Watcher } from "./watcher.js";
 export type { WatchOptions } from "./watching/watch.js";
-export type { WatchedValues } from "./watching/watched-values.js";
+export type { Watched, WatchedValues } from "./watching/watched-values.js";

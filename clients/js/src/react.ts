@@ -16,8 +16,9 @@ import {
 import type { TicketSource } from "./authentication/tickets.js";
 import { isRefusal, type JangadaError } from "./base/errors.js";
 import { Jangada } from "./client.js";
+import type { AnyTopics, NamesIn, Received } from "./messages/declared-types.js";
 import type { TopicMessage } from "./messages/message.js";
-import type { InvalidOptions, OutputOf, Read, Schema } from "./messages/schema.js";
+import type { InvalidOptions, OutputOf, Read, Schema, TopicDeclaration } from "./messages/schema.js";
 import type { Presence } from "./subscribing/presences.js";
 import type { Subscribed } from "./subscribing/stream-target.js";
 import type { SubscribeOptions } from "./subscribing/subscribing.js";
@@ -26,7 +27,7 @@ import type { PresencesOptions } from "./subscriptions.js";
 import { onLoginChange } from "./tabs/login-changes.js";
 import { Watcher } from "./watcher.js";
 import type { WatchOptions } from "./watching/watch.js";
-import { WatchedValues } from "./watching/watched-values.js";
+import { type Watched, WatchedValues } from "./watching/watched-values.js";
 
 /**
  * The state of a hook. It is `idle` if its filters are `null`, and `loading` until something has arrived. The data is
@@ -43,7 +44,10 @@ export interface Live {
 }
 
 export interface HookOptions<Client = Jangada> {
-  /** The client to use. Defaults to that of the nearest `JangadaProvider`, or else to one for the page's origin. */
+  /**
+   * The client to use, whose declared topics give the hook its types. Defaults to that of the nearest
+   * `JangadaProvider`, or else to one for the page's origin.
+   */
   readonly client?: Client | undefined;
   /**
    * The hook starts again when this changes, as it does for its filters and for options that are data. A new function
@@ -54,7 +58,12 @@ export interface HookOptions<Client = Jangada> {
 
 type Own<Options> = Omit<Options, "signal" | "timeoutMs" | "token">;
 type SchemaOptions<Of> = InvalidOptions & { readonly schema?: Of };
-type ValueOf<Of> = [Of] extends [Schema] ? OutputOf<Of> : unknown;
+type ValuesOf<Of, Declared extends TopicDeclaration, Filters> = [Of] extends [Schema]
+  ? WatchedValues<OutputOf<Of>>
+  : Watched<Declared, NamesIn<Filters>>;
+type MessageOf<Of, Declared extends TopicDeclaration, Filters> = [Of] extends [Schema]
+  ? Read<TopicMessage, Of>
+  : Received<Declared, NamesIn<Filters>, TopicMessage>;
 
 const MESSAGES_KEPT = 100;
 const NONE: readonly never[] = [];
@@ -81,22 +90,28 @@ export function useJangada(): Jangada {
 }
 
 /** Returns the current retained values of the matching topics, as `Jangada.watch` yields them. */
-export function useRetained<Of extends Schema | undefined = undefined>(
-  filters: Subscribed | null,
-  options: Own<WatchOptions> & SchemaOptions<Of> & HookOptions<Jangada | Watcher> = {},
-): Live & { readonly values: WatchedValues<ValueOf<Of>> } {
+export function useRetained<
+  Of extends Schema | undefined = undefined,
+  Declared extends TopicDeclaration = AnyTopics,
+  const Filters extends Subscribed = Subscribed,
+>(
+  filters: Filters | null,
+  options: Own<WatchOptions> & SchemaOptions<Of> & HookOptions<Jangada<Declared> | Watcher<Declared>> = {},
+): Live & { readonly values: ValuesOf<Of, Declared, Filters> } {
   const provided = useContext(Context);
   pageWatcher ??= new Watcher();
-  const client = options.client ?? provided ?? pageWatcher;
+  const client: Pick<Watcher, "watch"> = options.client ?? provided ?? pageWatcher;
   const { data, ...live } = useLoop<WatchedValues, WatchedValues>(client, filters, options, {
     open: (subscribed, own) => client.watch(subscribed, own),
     initial: NO_VALUES,
     add: (_, values) => values,
   });
-  return { ...live, values: data as WatchedValues<ValueOf<Of>> };
+  return { ...live, values: data as ValuesOf<Of, Declared, Filters> };
 }
 
-export interface MessagesOptions<Message> extends Own<SubscribeOptions>, HookOptions {
+export interface MessagesOptions<Message, Client = Jangada>
+  extends Own<SubscribeOptions>,
+    HookOptions<Client> {
   /** The number of newest messages to keep. Defaults to 100, or to `last` if that is larger. */
   readonly keep?: number | undefined;
   /** Called once for each message. */
@@ -104,15 +119,20 @@ export interface MessagesOptions<Message> extends Own<SubscribeOptions>, HookOpt
 }
 
 /** Subscribes, and returns the newest messages, oldest first. */
-export function useMessages<Of extends Schema | undefined = undefined>(
-  filters: Subscribed | null,
-  options: MessagesOptions<Read<TopicMessage, Of>> & SchemaOptions<Of> = {},
-): Live & { readonly messages: readonly Read<TopicMessage, Of>[] } {
-  type Message = Read<TopicMessage, Of>;
+export function useMessages<
+  Of extends Schema | undefined = undefined,
+  Declared extends TopicDeclaration = AnyTopics,
+  const Filters extends Subscribed = Subscribed,
+>(
+  filters: Filters | null,
+  options: MessagesOptions<NoInfer<MessageOf<Of, Declared, Filters>>, Jangada<Declared>> &
+    SchemaOptions<Of> = {},
+): Live & { readonly messages: readonly MessageOf<Of, Declared, Filters>[] } {
+  type Message = MessageOf<Of, Declared, Filters>;
   const provided = useJangada();
   const { client = provided, keep = Math.max(MESSAGES_KEPT, options.last ?? 0) } = options;
   const { data, ...live } = useLoop<Message, readonly Message[]>(client, filters, options, {
-    open: (subscribed, own) => client.subscribe(subscribed, own) as AsyncIterable<Message>,
+    open: (subscribed, own) => (client as Jangada).subscribe(subscribed, own) as AsyncIterable<Message>,
     initial: NONE,
     isLiveWhenOpen: true,
     add(messages, message, { onMessage }: MessagesOptions<Message>) {

@@ -2,6 +2,7 @@
 
 import { warn } from "./base/warnings.js";
 import { TopicMessage } from "./messages/message.js";
+import type { WithTopics } from "./messages/schema.js";
 import { type Gap, gapError } from "./streams/stream-item.js";
 import { type Presence, presenceIn } from "./subscribing/presences.js";
 import { Reauthentication } from "./subscribing/reauthentication.js";
@@ -16,7 +17,7 @@ export class Subscriptions {
   readonly #client: WatchClient;
   readonly #reauthentication = new Reauthentication();
 
-  constructor(client: StreamClient) {
+  constructor(client: StreamClient & WithTopics) {
     this.#client = { ...client, onRestart: (restart) => this.#reauthentication.onRestart(restart) };
   }
 

@@ -3,23 +3,32 @@ import { Lifetime } from "./base/lifetime.js";
 import { page } from "./browser/page.js";
 import type { ClientOptions } from "./client.js";
 import { checkedCredentials } from "./credentials/credentials.js";
-import type { InvalidOptions, OutputOf, Schema, WithSchema } from "./messages/schema.js";
+import type { AnyTopics, NamesIn } from "./messages/declared-types.js";
+import {
+  checkedTopics,
+  type InvalidOptions,
+  type OutputOf,
+  type Schema,
+  type TopicDeclaration,
+  type WithSchema,
+} from "./messages/schema.js";
 import { Nodes } from "./requests/nodes.js";
-import type { StreamClient, Subscribed } from "./subscribing/stream-target.js";
+import type { Subscribed } from "./subscribing/stream-target.js";
 import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
-import { type WatchOptions, watchValues } from "./watching/watch.js";
-import type { WatchedValues } from "./watching/watched-values.js";
+import { type WatchClient, type WatchOptions, watchValues } from "./watching/watch.js";
+import type { Watched, WatchedValues } from "./watching/watched-values.js";
 
 /** A smaller client for a page that only shows current values. */
-export class Watcher {
-  readonly #client: StreamClient;
+export class Watcher<Declared extends TopicDeclaration = AnyTopics> {
+  readonly #client: WatchClient;
 
   /** Takes the same arguments as `Jangada`. */
-  constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
+  constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions<Declared> = {}) {
     this.#client = {
       nodes: new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat()),
       credentials: checkedCredentials(options),
       hasAddresses: nodes !== undefined,
+      topics: checkedTopics(options.topics),
     };
   }
 
@@ -29,7 +38,10 @@ export class Watcher {
     options: WatchOptions & WithSchema<Of> & InvalidOptions,
   ): PendingSubscription<WatchedValues<OutputOf<Of>>>;
   /** Works like `Jangada.watch`. */
-  watch(filters: Subscribed, options?: WatchOptions): PendingSubscription<WatchedValues>;
+  watch<const Filters extends Subscribed>(
+    filters: Filters,
+    options?: WatchOptions & InvalidOptions,
+  ): PendingSubscription<Watched<Declared, NamesIn<Filters>>>;
   watch(filters: Subscribed, options: WatchOptions = {}): PendingSubscription<WatchedValues> {
     return subscription(
       (own) => watchValues(this.#client, filters, { ...options, ...own }),

@@ -36,7 +36,7 @@ interface Streams {
 const streamsOf = new WeakMap<Jangada, Streams>();
 
 async function register(app: FastifyInstance, options: JangadaOptions): Promise<void> {
-  const { url, token, user, password, secret, ...rest } = options;
+  const { url, token, user, password, secret, topics, ...rest } = options;
   if (app.hasDecorator(NAME)) refuse("the plugin is registered twice: register it once, before its users");
   checkSecret(secret);
   const credentials = { token, user, password };
@@ -47,10 +47,10 @@ async function register(app: FastifyInstance, options: JangadaOptions): Promise<
     refuse(`option ${stray[0]}: needs url, the address of the broker to log in at`);
   if (stray !== undefined)
     refuse(
-      `option ${stray[0]}: with url no broker is started, so only token, user, password and secret count`,
+      `option ${stray[0]}: with url no broker is started, so only token, user, password, secret and topics count`,
     );
-  const broker = url === undefined ? await start(app, rest) : undefined;
-  const client = broker?.client ?? (await connect(app, [url ?? []].flat(), credentials));
+  const broker = url === undefined ? await start(app, { ...rest, topics }) : undefined;
+  const client = broker?.client ?? (await connect(app, [url ?? []].flat(), { ...credentials, topics }));
   const streams: Streams = { secret, outlets: new Set(), isClosing: false };
   streamsOf.set(client, streams);
   app.decorate(NAME, Object.assign(client, { broker }));
@@ -97,9 +97,9 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
 async function connect(
   app: FastifyInstance,
   nodes: readonly (string | URL)[],
-  credentials: Pick<ConnectOptions, "token" | "user" | "password">,
+  options: Pick<ConnectOptions, "token" | "user" | "password" | "topics">,
 ): Promise<Jangada> {
-  const client = new Jangada(nodes, credentials);
+  const client = new Jangada(nodes, options);
   app.addHook("onClose", () => client.close());
   const signal = AbortSignal.timeout(CREDENTIALS_CHECK_MS);
   await client.whoAmI({ signal }).catch((failure: unknown) => {

@@ -33,7 +33,11 @@ export interface StartOptions extends SigningOptions, OwnOptions, Without<Plugin
   readonly url?: undefined;
 }
 
-export interface ConnectOptions extends SigningOptions, PluginCredentials, Without<OwnOptions> {
+export interface ConnectOptions
+  extends SigningOptions,
+    PluginCredentials,
+    Pick<OwnOptions, "topics">,
+    Without<Omit<OwnOptions, "topics">> {
   /** The HTTP URL of the node to connect to, or a list of URLs of several nodes. */
   readonly url: string | URL | readonly (string | URL)[] | undefined;
 }

@@ -6,7 +6,7 @@ import { createElement, type ReactNode, StrictMode } from "react";
 import { renderToString } from "react-dom/server";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { Jangada } from "../../../clients/js/src/index.js";
+import { defineTopics, Jangada } from "../../../clients/js/src/index.js";
 import { JangadaProvider, useMessages, usePresence, useRetained } from "../../../clients/js/src/react.js";
 import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.js";
 import { builtFile } from "../../../load/lib/paths.js";
@@ -138,6 +138,24 @@ it("usePresence lists who is online, with the provider's client", async () => {
   const page = await mount(text, {}, new Jangada(node.url, { fetch: send as never }));
   await expect.poll(page.text).toBe('live {"name":"Ana"}');
   expect(send).toHaveBeenCalled();
+});
+
+it("the hooks validate with the declared topics of their client, and outlive an invalid value", async () => {
+  const topics = defineTopics({ "vans/+": z.object({ kg: z.string().transform(Number) }) });
+  const typed = new Jangada(node.url, { topics });
+  await client.publish("vans/old", "broken", { retain: true });
+  const invalid = new Set<string>();
+  const page = await mount(() => {
+    const { values } = useRetained("vans/+", {
+      client: typed,
+      onInvalid: (_, { topic }) => invalid.add(topic),
+    });
+    const { messages } = useMessages("vans/new", { client: typed, retained: true });
+    return `${[...values.values()].map(({ kg }) => kg + 1)} ${messages.map(({ value }) => value.kg + 1)}`;
+  }, {});
+  await typed.publish("vans/new", { kg: "2" }, { retain: true });
+  await expect.poll(page.text).toBe("3 3");
+  expect([...invalid]).toEqual(["vans/old"]);
 });
 
 it.each([

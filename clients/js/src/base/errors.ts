@@ -111,7 +111,7 @@ export class JangadaError extends Error {
   readonly part: string | undefined;
   /**
    * The validation errors of an `invalid_payload` error, or `undefined` if the validator itself threw or
-   * timed out.
+   * timed out, or if it was the cluster that refused the payload.
    */
   readonly issues: readonly SchemaIssue[] | undefined;
 

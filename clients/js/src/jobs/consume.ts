@@ -5,16 +5,25 @@ import { closedError, type Lifetime } from "../base/lifetime.js";
 import { checkOptions, type OptionChecks, refuse } from "../base/options.js";
 import { fullJitterMs } from "../base/retry.js";
 import type { Credentials } from "../credentials/credentials.js";
+import type { AnyTopics } from "../messages/declared-types.js";
 import { type PublisherOptions, TopicMessage } from "../messages/message.js";
 import {
   type AnySchema,
+  consoleReporter,
   type InputOf,
   type InvalidOptions,
   type NoSchema,
   onlyValid,
   type Schema,
+  type TopicDeclaration,
   type WithSchema,
 } from "../messages/schema.js";
+import {
+  type DeclaredMessages,
+  type PayloadOf,
+  withDeclared,
+  withDeclaredMessages,
+} from "../publishing/declared-writes.js";
 import type { Delayed, DelayOptions, NoDelay } from "../publishing/delays.js";
 import type { Payload, Published, PublishOptions } from "../publishing/publishing.js";
 import {
@@ -49,17 +58,17 @@ export interface ConsumeOptions extends PublisherOptions {
   readonly onConnection?: (state: ConnectionState) => void;
 }
 
-const BATCH_OPTIONS: OptionChecks<ConsumeOptions> = {
+const BATCH_OPTIONS: OptionChecks<ConsumeOptions & InvalidOptions> = {
   max: "a number",
   publisher: "true or false",
   signal: "an AbortSignal",
   onConnection: "any",
+  onInvalid: "any",
 };
 
 const CONSUME_OPTIONS: OptionChecks<ConsumeOptions & AnySchema & InvalidOptions> = {
   ...BATCH_OPTIONS,
   schema: "any",
-  onInvalid: "any",
 };
 
 export type DoneOptions<Schemas extends readonly unknown[] = readonly (Schema | undefined)[]> = Omit<
@@ -91,7 +100,7 @@ const AFTER_SECONDS_MAX = 7 * 24 * 3_600;
  * unavailable. They throw `JangadaError` if a node rejects the acknowledgement, or if no node accepts it
  * within a minute after the loop ends.
  */
-export class Job extends TopicMessage {
+export class Job<Declared extends TopicDeclaration = AnyTopics> extends TopicMessage {
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
   /**
@@ -100,12 +109,14 @@ export class Job extends TopicMessage {
    */
   readonly signal: AbortSignal;
   readonly #calls: JobCalls;
+  readonly #topics: TopicDeclaration | undefined;
 
-  constructor({ record, attempt, lost }: HeldJob, calls: JobCalls) {
+  constructor({ record, attempt, lost }: HeldJob, calls: JobCalls, topics: TopicDeclaration | undefined) {
     super(record);
     this.attempt = attempt;
     this.signal = lost;
     this.#calls = calls;
+    this.#topics = topics;
   }
 
   /**
@@ -127,23 +138,27 @@ export class Job extends TopicMessage {
     options: PublishOptions & Conditional & NoDelay & WithSchema<Of>,
   ): Promise<Published>;
   /** Stores a delayed message or a schedule, provided that this worker still holds the job's lease. */
-  publish(
-    topic: string,
-    payload: Payload,
+  publish<Topic extends string>(
+    topic: Topic,
+    payload: PayloadOf<Declared, Topic>,
     options: PublishOptions & DelayOptions & NoSchema,
   ): Promise<Delayed>;
   /**
    * Publishes a message, provided that this worker still holds the job's lease. Otherwise throws `lease_lost`
    * and aborts `signal`. A job's publishes and its acknowledgement are sent in call order.
    */
-  publish(
-    topic: string,
-    payload: Payload,
+  publish<Topic extends string>(
+    topic: Topic,
+    payload: PayloadOf<Declared, Topic>,
     options?: PublishOptions & Conditional & NoDelay & NoSchema,
   ): Promise<Published>;
-  async publish(topic: string, payload: Payload, options: AnyPublish = {}): Promise<Published | Delayed> {
+  async publish(topic: string, payload: unknown, options: AnyPublish = {}): Promise<Published | Delayed> {
     checkOptions("job.publish", options, PUBLISH_OPTIONS);
-    return this.#calls.publish({ ...options, topic, payload });
+    return this.#calls.publish({
+      ...withDeclared(this.#topics, topic, options, payload),
+      topic,
+      payload: payload as Payload,
+    });
   }
 
   /**
@@ -151,9 +166,13 @@ export class Job extends TopicMessage {
    * part of the same transaction, so they are published exactly once. If the transaction fails, for example
    * with `precondition_failed`, the job remains unacknowledged.
    */
-  done<const Schemas extends readonly unknown[]>(options?: DoneOptions<Schemas>): Promise<boolean>;
+  done<const Schemas extends readonly unknown[], const Names extends readonly string[] = readonly string[]>(
+    options?: DoneOptions<Schemas> & DeclaredMessages<Declared, Names>,
+  ): Promise<boolean>;
   done(options?: DoneOptions): Promise<boolean> {
-    return options === undefined ? this.#calls.acknowledge({ outcome: "done" }) : this.#calls.finish(options);
+    return options === undefined
+      ? this.#calls.acknowledge({ outcome: "done" })
+      : this.#calls.finish(withDeclaredMessages(this.#topics, options));
   }
 
   /**
@@ -203,6 +222,7 @@ export interface Worker {
   readonly lifetime: Lifetime;
   readonly ask: Send;
   readonly writer: Writer;
+  readonly topics: TopicDeclaration | undefined;
 }
 
 export function consume(
@@ -211,10 +231,18 @@ export function consume(
   options: ConsumeOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<Job, void, void> {
   const all = oneByOne(batches(worker, name, options, "consume", worker.lifetime.isClosing));
+  return validJobs(worker, all, options);
+}
+
+function validJobs(
+  { topics }: Worker,
+  all: AsyncGenerator<Job, void, void>,
+  options: ConsumeOptions & AnySchema & InvalidOptions,
+): AsyncGenerator<Job, void, void> {
   // Stop validating a job's payload only if the job's lease is lost (`job.signal`). Keep validating if the
   // application stops the `consume` loop (`options.signal`). An interrupted validation skips the job, which
   // would be left neither processed nor acknowledged.
-  const checking = { ...options, signalOf: (job: Job) => job.signal };
+  const checking = { ...options, topics, signalOf: (job: Job) => job.signal };
   // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
   // failed, because it may work next time.
   return onlyValid(all, checking, ({ issues, message: reason }, job) =>
@@ -225,12 +253,25 @@ export function consume(
 export function consumeBatches(
   worker: Worker,
   name: string,
-  options: ConsumeOptions,
+  options: ConsumeOptions & InvalidOptions,
 ): AsyncGenerator<Job[], void, void> {
-  return batches(worker, name, options, "consumeBatches", worker.lifetime.isClosing);
+  const all = batches(worker, name, options, "consumeBatches", worker.lifetime.isClosing);
+  return worker.topics === undefined ? all : validBatches(worker, all, options);
 }
 
-async function* oneByOne(all: AsyncIterable<Job[]>): AsyncGenerator<Job, void, void> {
+async function* validBatches(
+  worker: Worker,
+  all: AsyncIterable<Job[]>,
+  { onInvalid = consoleReporter() }: InvalidOptions,
+): AsyncGenerator<Job[], void, void> {
+  for await (const jobs of all) {
+    const valid: Job[] = [];
+    for await (const job of validJobs(worker, oneByOne([jobs]), { onInvalid })) valid.push(job);
+    if (valid.length > 0) yield valid;
+  }
+}
+
+async function* oneByOne(all: AsyncIterable<Job[]> | Iterable<Job[]>): AsyncGenerator<Job, void, void> {
   for await (const jobs of all) yield* jobs;
 }
 
@@ -259,7 +300,7 @@ async function* batches(
         calls: new JobCalls(held, name, worker.lifetime, worker.writer, over.signal),
       }));
       try {
-        yield jobs.map(({ held, calls }) => new Job(held, calls));
+        yield jobs.map(({ held, calls }) => new Job(held, calls, worker.topics));
       } finally {
         await Promise.all(jobs.map(({ calls }) => calls.leave()));
       }

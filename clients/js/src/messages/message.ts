@@ -103,8 +103,8 @@ export class TopicMessage {
   }
 
   /**
-   * Parses the payload as JSON. Nodes do not validate payloads, so this may throw a `SyntaxError`, which
-   * includes the message's id and topic.
+   * Parses the payload as JSON. Throws a `SyntaxError`, which includes the message's id and topic, if it is not
+   * JSON. No schema is applied: the validated payload of a declared topic is in `value`.
    */
   json(): unknown {
     try {

@@ -23,6 +23,19 @@ export type InputOf<Of extends Schema> = NonNullable<Of["~standard"]["types"]>["
 /** A schema's output type, which is the type of received values after defaults and transformations. */
 export type OutputOf<Of extends Schema> = NonNullable<Of["~standard"]["types"]>["output"];
 
+/** The schemas of an app's topics, as `defineTopics` returns them. */
+export interface TopicDeclaration<Schemas = Readonly<Record<string, Schema>>> {
+  /** The schema of each declared topic filter. */
+  readonly schemas: Schemas;
+  /** Returns the most specific declared filter that matches a topic, with its schema. */
+  match(topic: string): { readonly filter: string; readonly schema: Schema } | undefined;
+}
+
+/** A client's declaration, which applies to a call that has no `schema` of its own. */
+export interface WithTopics {
+  readonly topics?: TopicDeclaration | undefined;
+}
+
 /** A message, job or reply that has passed schema validation, with the schema's output in `value`. */
 export type Checked<Message, Value> = Message & { readonly value: Value };
 
@@ -70,8 +83,8 @@ export type OnInvalid = (error: JangadaError, message: TopicMessage) => void;
 
 export interface InvalidOptions {
   /**
-   * Called for each message that is skipped because it fails `schema`. By default, a warning is logged to the
-   * console.
+   * Called for each message that is skipped because it fails `schema`, or the schema that is declared for its
+   * topic. By default, a warning is logged to the console.
    */
   readonly onInvalid?: OnInvalid;
 }
@@ -86,12 +99,18 @@ const REPORT_PERIOD_MS = 1_000;
  * Throws `invalid_request` if `schema` does not implement the Standard Schema interface (standardschema.dev).
  * Such a schema would otherwise make every validation fail, and a subscription would skip all its messages.
  */
-export function checkSchema(schema: Schema | undefined): void {
+export function checkSchema(schema: Schema | null | undefined, what = "the schema"): void {
   if (schema !== undefined && typeof schema?.["~standard"]?.validate !== "function")
     throw new JangadaError(
       "invalid_request",
-      "the schema is not a Standard Schema: pass the schema itself, such as z.object({}) of zod 3.24 or later",
+      `${what} is not a Standard Schema: pass the schema itself, such as z.object({}) of zod 3.24 or later`,
     );
+}
+
+/** Returns a client's `topics` option. Throws `invalid_request` if it does not come from `defineTopics`. */
+export function checkedTopics(topics: TopicDeclaration | undefined): TopicDeclaration | undefined {
+  if (topics === undefined || (typeof topics?.match === "function" && topics.schemas)) return topics;
+  throw new JangadaError("invalid_request", "topics must be the result of defineTopics");
 }
 
 /**
@@ -139,19 +158,22 @@ export async function outputOf(
 }
 
 /**
- * If there is a schema, validates the message's payload and adds the output as `value`. Throws
- * `invalid_payload` if validation fails.
+ * If there is a schema, or one is declared for the message's topic, validates the payload and adds the output as
+ * `value`. Throws `invalid_payload` if validation fails.
  */
 export async function checked<Message extends { text(): string; id?: string; topic?: string }>(
   message: Message,
-  { schema, signal }: AnySchema & Cancellable,
+  { schema, topics, signal }: AnySchema & WithTopics & Cancellable,
   what = `the message ${message.id} of ${message.topic}`,
 ): Promise<Message> {
-  if (schema === undefined) return message;
-  return Object.assign(message, { value: await outputOf(schema, message.text(), what, signal) });
+  const declared = schema === undefined ? topics?.match(message.topic ?? "") : undefined;
+  const used = schema ?? declared?.schema;
+  if (used === undefined) return message;
+  const value = await outputOf(used, message.text(), what, signal);
+  return Object.assign(message, { value }, declared && { declaredAs: declared.filter });
 }
 
-interface Checking<Message> extends AnySchema, InvalidOptions, Cancellable {
+interface Checking<Message> extends AnySchema, WithTopics, InvalidOptions, Cancellable {
   readonly signalOf?: (message: Message) => AbortSignal;
   /**
    * Whether to throw if `signal` is aborted while a message is being validated. By default, that message is
@@ -171,12 +193,12 @@ export function onlyValid<Message extends TopicMessage>(
   options: Checking<Message>,
   setAside?: (error: JangadaError, message: Message) => Promise<unknown>,
 ): AsyncGenerator<Message, void, void> {
-  const { schema, onInvalid = consoleReporter() } = options;
+  const { schema, topics, onInvalid = consoleReporter() } = options;
   async function* valid(): AsyncGenerator<Message, void, void> {
     checkSchema(schema);
     for await (const message of messages) {
       try {
-        await checked(message, { schema, signal: options.signalOf?.(message) ?? options.signal });
+        await checked(message, { schema, topics, signal: options.signalOf?.(message) ?? options.signal });
       } catch (error) {
         if (options.throwsOnAbort) options.signal?.throwIfAborted();
         // Any error other than `invalid_payload` means that an abort signal interrupted the validation. The
@@ -189,7 +211,7 @@ export function onlyValid<Message extends TopicMessage>(
       yield message;
     }
   }
-  return schema === undefined ? messages : valid();
+  return schema === undefined && topics === undefined ? messages : valid();
 }
 
 /**

@@ -1,10 +1,11 @@
 /** Implements the client's methods that publish: chooses each one's route, and sends it in call order. */
 
 import { refuse } from "../base/options.js";
-import type { AnySchema } from "../messages/schema.js";
+import type { AnySchema, TopicDeclaration } from "../messages/schema.js";
 import { topicPath } from "../requests/address.js";
 import type { WaitOptions, Writer } from "../writes/writer.js";
 import { Batcher } from "./batcher.js";
+import { withDeclared, withDeclaredMessages } from "./declared-writes.js";
 import {
   cancelRequest,
   type Delayed,
@@ -43,20 +44,23 @@ export type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 
 export class Publisher {
   readonly #writer: Writer;
+  readonly #topics: TopicDeclaration | undefined;
   readonly #batcher: Batcher;
 
   /** The publisher of a view shares its batches with that of its client, `parent`. */
-  constructor(writer: Writer, parent?: Publisher) {
+  constructor(writer: Writer, topics: TopicDeclaration | undefined, parent?: Publisher) {
+    this.#topics = topics;
     this.#writer = writer;
     this.#batcher = parent === undefined ? new Batcher(writer.nodes) : parent.#batcher;
   }
 
-  async publish(topic: string, payload: Payload, options: AnyPublish): Promise<Published | Delayed> {
+  async publish(topic: string, payload: unknown, options: AnyPublish): Promise<Published | Delayed> {
     if ("ifVersion" in options || isScheduled(options)) {
-      const parts = { publish: [{ ...options, topic, payload }] };
+      const parts = { publish: [{ ...options, topic, payload: payload as Payload }] };
       return onlyResult(await this.commit(parts, options));
     }
-    const prepare = (): Promise<Publish> => publishOne(payload, options);
+    const prepare = (): Promise<Publish> =>
+      publishOne(payload, withDeclared(this.#topics, topic, options, payload));
     return isDelayed(options)
       ? this.#publishLater(topic, prepare, options)
       : this.publishNow(topic, prepare, options);
@@ -78,19 +82,20 @@ export class Publisher {
 
   async publishBatch(
     topic: string,
-    payloads: readonly Payload[],
+    payloads: readonly unknown[],
     options: AnyBatch,
   ): Promise<PublishedBatch | Delayed> {
     if ("ifVersion" in options || isScheduled(options))
       refuse("a batch takes no condition and no schedule: use transaction");
-    const prepare = (): Promise<Publish> => publishLines(payloads, options);
+    const prepare = (): Promise<Publish> =>
+      publishLines(payloads, withDeclared(this.#topics, topic, options));
     if (isDelayed(options)) return this.#publishLater(topic, prepare, options);
     return batchIn(await this.#sendAlone(topic, prepare, options));
   }
 
   commit(parts: Transaction, options: CallOptions): Promise<Committed> {
     return this.#writer.run(queuesOf(parts), options, {
-      prepare: () => transactionRequest(parts, options),
+      prepare: () => transactionRequest(withDeclaredMessages(this.#topics, parts), options),
       send: commit,
     });
   }

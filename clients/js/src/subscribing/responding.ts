@@ -4,7 +4,7 @@ import type { Lifetime } from "../base/lifetime.js";
 import type { OptionChecks } from "../base/options.js";
 import { warn } from "../base/warnings.js";
 import type { PublisherOptions, TopicMessage } from "../messages/message.js";
-import { type AnySchema, checked, checkSchema } from "../messages/schema.js";
+import { type AnySchema, checked, checkSchema, type WithTopics } from "../messages/schema.js";
 import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "../publishing/publishing.js";
 import { ERROR_PROPERTY, type RequestSchemas } from "../publishing/requesting.js";
 import type { ReplyTopicOptions } from "./reply-topics.js";
@@ -70,7 +70,7 @@ export function respond(
   requests: PendingSubscription<TopicMessage>,
   handler: RequestHandler,
   replier: Replier,
-  options: RespondOptions & RequestSchemas,
+  options: RespondOptions & RequestSchemas & WithTopics,
   lifetime: Lifetime,
 ): Responder {
   checkSchema(options.schema);
@@ -94,7 +94,13 @@ async function replyToAll(
   requests: AsyncIterable<TopicMessage>,
   handler: RequestHandler,
   replier: Replier,
-  { maxOpen = OPEN_MAX, onError = logError, schema, replySchema }: RespondOptions & RequestSchemas,
+  {
+    maxOpen = OPEN_MAX,
+    onError = logError,
+    schema,
+    replySchema,
+    topics,
+  }: RespondOptions & RequestSchemas & WithTopics,
   lifetime: Lifetime,
 ): Promise<void> {
   const fail = async (request: TopicMessage, reason: string): Promise<void> => {
@@ -112,8 +118,10 @@ async function replyToAll(
       // Check that replying on the request's response topic is allowed. Do so before running the handler, so
       // that it does no work whose result cannot be sent.
       await replier.topicOf(request);
-      if (schema)
-        await lifetime.run(undefined, (signal) => checked(request, { schema, signal }, "the request"));
+      if (schema ?? topics)
+        await lifetime.run(undefined, (signal) =>
+          checked(request, { schema, topics, signal }, "the request"),
+        );
       isChecked = true;
       const result = await handler(request);
       const payload = result === undefined && replySchema === undefined ? "" : result;

@@ -9,6 +9,7 @@ import {
   type InvalidOptions,
   outputOf,
   valueIn,
+  type WithTopics,
 } from "../messages/schema.js";
 import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.js";
 import {
@@ -32,23 +33,24 @@ export interface WatchOptions
   readonly latest?: string | undefined;
 }
 
-export interface WatchClient extends StreamClient {
+export interface WatchClient extends StreamClient, WithTopics {
   readonly onRestart?: Feed["onRestart"];
 }
 
 /** Converts a retained message to its value. It throws `invalid_payload` for one that is left out. */
 export type Convert<Value> = (record: MessageRecord) => Value | Promise<Value>;
 
-/** Yields the retained JSON values or texts, or the outputs of `options.schema`. */
+/** Yields the retained JSON values or texts, or the outputs of `options.schema` or of the declared schemas. */
 export async function* watchValues(
   client: WatchClient,
   subscribed: Subscribed,
   options: WatchOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<WatchedValues, void, void> {
-  const { schema, signal } = options;
-  checkSchema(schema);
+  const { signal } = options;
+  checkSchema(options.schema);
   yield* watchMaps(client, subscribed, options, (record) => {
     const text = record.payload ?? new TopicMessage(record).text();
+    const schema = options.schema ?? client.topics?.match(record.topic)?.schema;
     if (schema === undefined) return valueIn(text);
     return outputOf(schema, text, `the message ${record.id} of ${record.topic}`, signal);
   });

@@ -2,7 +2,9 @@
  * The map that `watch` yields. It never changes, and yet a new version costs only as much as its changes: the newest
  * version takes over the table, and the previous one keeps just what is needed to undo them.
  */
+import type { FiltersOf, ValueFor } from "../messages/declared-types.js";
 import type { TopicMessage } from "../messages/message.js";
+import type { TopicDeclaration } from "../messages/schema.js";
 
 /** The number of changes that may be chained before a table is copied, in addition to its size. */
 const CHAIN_MIN = 64;
@@ -15,6 +17,20 @@ export interface Entry<Value> {
 
 type Changes<Value> = ReadonlyMap<string, Entry<Value> | undefined>;
 type Table<Value> = Map<string, Entry<Value>>;
+
+/** The map of a watch of the topics `Names`. If some are declared, `get` returns the type of the topic that it is given. */
+export type Watched<Declared extends TopicDeclaration, Names> = [FiltersOf<Declared, Names>] extends [
+  undefined,
+]
+  ? WatchedValues
+  : ValuesByTopic<Declared, FiltersOf<Declared, Names>> &
+      WatchedValues<ValueFor<Declared, FiltersOf<Declared, Names>>>;
+
+interface ValuesByTopic<Declared extends TopicDeclaration, Filters> {
+  get<Topic extends string>(
+    topic: Topic,
+  ): ValueFor<Declared, Extract<FiltersOf<Declared, Topic>, Filters>> | undefined;
+}
 
 /** An unchanging map from each topic to its retained value. */
 export class WatchedValues<Value = unknown> implements ReadonlyMap<string, Value> {
