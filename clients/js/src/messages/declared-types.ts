@@ -18,7 +18,7 @@ export type FiltersOf<Declared extends TopicDeclaration, Name> = string extends 
     ? undefined
     : string extends Name
       ? keyof Declared["schemas"] | undefined
-      : Search<PathOf<keyof Declared["schemas"]>, Levels<Name>>;
+      : Search<keyof Declared["schemas"] & string, "", `${Name & string}/`>;
 
 /** The topics and filters that a call reads. Those of a ticket are unknown. */
 export type NamesIn<Filters> = Filters extends string
@@ -46,41 +46,42 @@ type DeclaredFields<Declared extends TopicDeclaration, Filter> = Filter extends 
   ? { readonly declaredAs: Filter; readonly value: ValueFor<Declared, Filter> }
   : { readonly declaredAs?: undefined; readonly value?: undefined };
 
-type Levels<Name> = Name extends `${infer First}/${infer Rest}` ? [First, ...Levels<Rest>] : [Name];
-
-/** A declared filter, followed by those of its levels that the search has not passed yet. */
-type Path = readonly unknown[];
-type PathOf<Filter> = Filter extends string ? [Filter, ...Levels<Filter>] : never;
-type Advanced<Paths> = Paths extends [infer Filter, unknown, ...infer Rest] ? [Filter, ...Rest] : never;
-
-/** Groups paths by their next level. The compiler caches this tree, so a call does not visit every filter. */
-type Branches<Paths extends Path> = { [One in Paths as One[1] & string]: Advanced<One> };
-
-/** Tries a level's name, then `+`, then `#`, which finds the most specific filter first. */
-type Search<Paths extends Path, Name> = OrElse<
-  Name extends [infer Level, ...infer Rest]
-    ? Level extends "#"
-      ? Paths[0] | undefined
-      : OrElse<SearchNames<Branches<Paths>, Level, Rest>, SearchBranch<Branches<Paths>, "+", Rest>>
-    : FilterIn<Extract<Paths, [unknown]>>,
-  FilterIn<Extract<Paths, [unknown, "#"]>>
->;
-
-/** A `+` or a template's placeholder can equal each declared name that fits it, or none. */
-type SearchNames<Tree, Level, Rest> =
-  Level extends Exclude<keyof Tree, "+" | "#">
-    ? SearchBranch<Tree, Level, Rest>
-    :
-        | SearchBranch<
-            Tree,
-            Extract<Exclude<keyof Tree, "+" | "#">, Level extends "+" ? string : Level>,
-            Rest
-          >
-        | undefined;
-
-type SearchBranch<Tree, Level, Rest> = Level extends keyof Tree
-  ? Search<Extract<Tree[Level], Path>, Rest>
+/**
+ * Matches the levels in `Rest` against the filters that start with `Prefix`. In both, each level ends with a slash. It
+ * tries a level's name, then `+`, then `#`, and so finds the most specific filter first. It uses only strings, because
+ * with tuples the compiler would visit every filter for each call.
+ */
+type Search<All extends string, Prefix extends string, Rest> = Prefix extends "" | Prefixes<All>
+  ? OrElse<
+      Rest extends `${infer Level}/${infer Later}`
+        ? Level extends "#"
+          ? Extract<All, `${Prefix}${string}`> | Exactly<All, Prefix> | undefined
+          : OrElse<SearchNames<All, Prefix, Level, Later>, Search<All, `${Prefix}+/`, Later>>
+        : Exactly<All, Prefix>,
+      Exactly<All, `${Prefix}#/`>
+    >
   : undefined;
 
-type FilterIn<Paths extends Path> = [Paths] extends [never] ? undefined : Paths[0];
+/** A `+` or a template's placeholder can equal each declared name that fits it, or none. */
+type SearchNames<All extends string, Prefix extends string, Level extends string, Later> = Level extends "+"
+  ? Search<All, `${Prefix}${NamesAfter<All, Prefix>}/`, Later> | undefined
+  : `${Prefix}${Level}/` extends Prefixes<All>
+    ? Search<All, `${Prefix}${Level}/`, Later>
+    : Search<All, `${Prefix}${Extract<NamesAfter<All, Prefix>, Level>}/`, Later> | undefined;
+
+type Prefixes<Filter extends string> = Filter extends `${infer First}/${infer Rest}`
+  ? `${First}/${"" | Prefixes<Rest>}`
+  : `${Filter}/`;
+
+type NamesAfter<Filter extends string, Prefix extends string> = Filter extends unknown
+  ? `${Filter}/` extends `${Prefix}${infer Level}/${string}`
+    ? Exclude<Level, "+" | "#">
+    : never
+  : never;
+
+type Exactly<All, Levels> = Levels extends `${infer Filter}/`
+  ? Filter extends All
+    ? Filter
+    : undefined
+  : undefined;
 type OrElse<Found, Fallback> = Found extends undefined ? Fallback : Found;
