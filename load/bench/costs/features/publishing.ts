@@ -109,6 +109,24 @@ const transactionOf = (c: Context) => ({
   publish: numbered(`${c.name}/`, c.size).map((topic) => ({ topic, payload: c.reading(), retain: true })),
 });
 
+const READING_SCHEMA = {
+  type: "object",
+  required: ["power", "temperature", "tag"],
+  properties: {
+    power: { type: "integer", minimum: 0 },
+    temperature: { type: "number" },
+    tag: { type: "string" },
+  },
+};
+
+/** Sets a schema for the feature's topic, and others that match nothing. */
+async function addSchemas(c: Context): Promise<void> {
+  const filters = [c.topic, ...numbered(`${c.name}/+/`, c.size - 1)];
+  const remove = (nth: number) => c.ask("DELETE", `/schemas?filter=${encodeURIComponent(`${filters[nth]}`)}`);
+  c.atFeatureEnd(() => c.times(remove));
+  await c.ask("POST", "/schemas", { schemas: filters.map((filter) => ({ filter, schema: READING_SCHEMA })) });
+}
+
 const hundredKb = pictures(() => 100_000);
 
 export const publishing: readonly Feature[] = [
@@ -120,7 +138,14 @@ export const publishing: readonly Feature[] = [
     cli: (c) => storing(c, () => c.cli(`pub ${c.topic} ${c.reading()}`)),
     targets: { cli: 2 },
   },
-  { name: "publish-qos2", work: "the same at QoS 2", size: TOPICS, mqtt: overMqtt(readings, 2) },
+  {
+    name: "publish-schema",
+    work: "the same under a schema",
+    size: [10, "schemas"],
+    prepare: addSchemas,
+    ...oneAtATime(readings),
+  },
+  { name: "publish-qos2", work: "publish 60 bytes at QoS 2", size: TOPICS, mqtt: overMqtt(readings, 2) },
   {
     name: "publish-websocket",
     work: "the same over WebSocket",
