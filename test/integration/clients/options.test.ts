@@ -1,6 +1,6 @@
 /** Tests how the client's mutating calls validate the options that untyped JavaScript can pass. */
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
+import { defineTopics, Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { node as standIn } from "../cli/support.js";
 
@@ -75,6 +75,9 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "topics.deleteByPrefix": ["t"],
   "retention.set": ["t", { age: "1d" }],
   "retention.delete": ["t"],
+  "schemas.apply": [defineTopics({})],
+  "schemas.set": ["t", true],
+  "schemas.remove": ["t"],
   "alarms.set": ["a", { filter: "t", silent: "1h" }],
   "alarms.mute": ["a", "1h"],
   "alarms.forget": ["a", "t"],
@@ -117,7 +120,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "imports.delete": ["t"],
 };
 const READS =
-  /^(as|close|whoAmI|trace|reauthenticate|subscribe|watch|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
+  /^(as|close|whoAmI|trace|reauthenticate|subscribe|watch|presences|position|respond|history|series\w*|retained\w*)$|\.(list|check|get|read|why|export|failing|dead|job)$/;
 
 it("the table in this file lists every client method that changes state", () => {
   const methodsOf = (owner: object): string[] => {
@@ -164,7 +167,7 @@ it.each(Object.keys(CHANGES))(
       { preview: true },
     ];
     guards.push({ delay: "1h" }, { at: 4e12 });
-    if (/delete|clear|discard|cancel/.test(call)) guards.push({ before: "30d" }, { since: "30d" });
+    if (/delete|remove|clear|discard|cancel/.test(call)) guards.push({ before: "30d" }, { since: "30d" });
     if (/All$|ByPrefix|delayed/.test(call)) guards.push({ topic: "t" }, { key: "k" });
     for (const guard of guards) {
       const { sent, message } = await sentBy(call, guard);
