@@ -26,7 +26,7 @@ const pictures =
 
 /** Measures a call that publishes `count` messages to the feature's topic, and expects the node to have stored all of them. */
 async function storing(c: Context, publish: () => Promise<unknown>, count = 1): Promise<Task> {
-  let expected = (await c.ask<Wire.Published>("POST", `${c.path}/messages`, "first")).offset + 1;
+  let expected = (await c.ask<Wire.Published>("POST", `${c.path}/messages`, c.reading())).offset + 1;
   return {
     async run() {
       await publish();
