@@ -44,6 +44,16 @@ export class DueTimes<Item extends Due> {
     return this.#first()?.atMs ?? 0;
   }
 
+  /** Returns the `count` items that are due first, in order. */
+  earliest(count: number): Item[] {
+    const items = new Set<Item>();
+    for (const { item, atMs } of this.#entries.inOrder()) {
+      if (items.size === count) break;
+      if (item.dueMs === atMs) items.add(item);
+    }
+    return [...items];
+  }
+
   /** Removes and returns the earliest item that is due at `nowMs`. */
   take(nowMs: number): Item | undefined {
     const first = this.#first();

@@ -28,6 +28,21 @@ export class Heap<Item extends { place: number }> {
     return this.#items;
   }
 
+  /** Yields the items in order, without visiting those that come later. The heap must not change meanwhile. */
+  *inOrder(): Iterable<Item> {
+    const next = new Heap<{ readonly item: Item; place: number }>((one, other) =>
+      this.#isBefore(one.item, other.item),
+    );
+    const add = (item: Item | undefined): void => item && next.add({ item, place: 0 });
+    add(this.first);
+    for (let first = next.first; first !== undefined; first = next.first) {
+      next.delete(first);
+      yield first.item;
+      add(this.#items[2 * first.item.place + 1]);
+      add(this.#items[2 * first.item.place + 2]);
+    }
+  }
+
   add(item: Item): void {
     this.#items.push(item);
     this.#settle(item, this.#items.length - 1);

@@ -4,6 +4,7 @@
  */
 
 import { systemScheduler } from "../../../common/scheduler.js";
+import { highest, RANKED_PER_CHECK, TopN } from "../../../common/top-n.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
 import { version } from "../../base/runtime/package.js";
 import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
@@ -20,7 +21,6 @@ import {
   type OverviewReport,
   type OverviewSection,
 } from "./base/report.js";
-import { highest, RANKED_PER_CHECK, TopN } from "./base/top-n.js";
 import { clusterVersionProblems } from "./health/cluster-version.js";
 import { consumerProblems, consumerRows } from "./health/consumers.js";
 import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";

@@ -323,6 +323,11 @@ export class DelayedPublishes {
     for (const ofTopic of this.#byTopic.values()) yield* ofTopic.all();
   }
 
+  /** Returns the `count` one-time publishes that are due first. */
+  earliest(count: number): PendingPublish[] {
+    return this.#due.earliest(count);
+  }
+
   /** Returns the earliest due time of the one-time publishes, or 0 if none is pending. */
   nextDueMs(): number {
     return this.#due.nextMs();

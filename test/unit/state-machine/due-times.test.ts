@@ -72,3 +72,23 @@ describe("the queue of due times", () => {
     expect(drain(due, 9_999)).toEqual(["1@5000"]);
   });
 });
+
+it("the earliest items are found in order, past stale entries, without looking at the later ones", () => {
+  const due = new DueTimes<{ number: number; dueMs: number }>();
+  let reads = 0;
+  const times = Array.from({ length: 5_000 }, (_, at) => 1 + ((at * 7_919) % 5_000));
+  const items = times.map((_, number) => ({
+    number,
+    get dueMs() {
+      reads += 1;
+      return times[number]!;
+    },
+  }));
+  for (const item of items) due.changed(item);
+  times[times.indexOf(2)] = 0;
+  due.changed(items[times.indexOf(3)]!);
+  reads = 0;
+  const earliest = due.earliest(4);
+  expect(reads).toBeLessThan(10);
+  expect(earliest.map(({ dueMs }) => dueMs)).toEqual([1, 3, 4, 5]);
+});

@@ -2,10 +2,10 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { RANKED_PER_CHECK, TopN } from "../../../services/overview/base/top-n.js";
 import { nextRunMs } from "../../../services/schedules/next-run.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { controlledBy, controlsAll } from "../../../state-machine/delays/owners.js";
@@ -70,6 +70,9 @@ const waitingSchema = z
   })
   .meta({ id: "DelayedMessage" });
 
+/** A page is first looked for among this many of the earliest publishes for each of its rows. */
+const EARLIEST_PER_ROW = 4;
+
 function byDueTime(one: DueOrderKey, other: DueOrderKey): number {
   return one.dueMs - other.dueMs || one.number - other.number;
 }
@@ -106,7 +109,16 @@ async function firstAfter(
       { number: waiting.number, dueMs: nextRunMs(broker.state, waiting, nowMs), waiting },
       isListed,
     );
-  await systemScheduler.each(broker.state.delayed(selection.topic), offer, RANKED_PER_CHECK);
+  // If the publishes that are due first fill the page, only a schedule can come between them.
+  const { delays } = broker.state;
+  const earliest = selection.topic === null ? delays.earliest(EARLIEST_PER_ROW * limit) : [];
+  const fillsPage =
+    earliest.filter((waiting) => isListed({ number: waiting.number, dueMs: waiting.dueMs, waiting }))
+      .length >= limit;
+  const candidates = fillsPage
+    ? [earliest, delays.schedules.values()]
+    : [broker.state.delayed(selection.topic)];
+  for (const some of candidates) await systemScheduler.each(some, offer, RANKED_PER_CHECK);
   return first.sorted();
 }
 

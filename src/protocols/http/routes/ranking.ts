@@ -8,8 +8,8 @@ import { randomUUID } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { RANKED_PER_CHECK, TopN } from "../../../services/overview/base/top-n.js";
 import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.js";
 
 /** A function that calls `visit` with each row's key and the integer value to sort it by. */

@@ -2,13 +2,13 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { TopN } from "../../../../common/top-n.js";
 import type { Warn } from "../../../../common/units.js";
 import type { Identity } from "../../../base/access/model.js";
 import { keyOfTarget, type Revocation } from "../../../base/access/revocations.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { TopN } from "../../../services/overview/base/top-n.js";
 import type { IssuerSettings } from "../../../services/security/issuers.js";
 import {
   type IssuerLead,

@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { TopN } from "../../../../common/top-n.js";
 import type { Warn } from "../../../../common/units.js";
 import type { CertificateId } from "../../../base/access/model.js";
 import {
@@ -12,7 +13,6 @@ import {
 } from "../../../base/access/revocations.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
-import { TopN } from "../../../services/overview/base/top-n.js";
 import {
   canonicalName,
   parseSerial,

@@ -2,8 +2,8 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import { JangadaError } from "../../../base/errors.js";
-import { RANKED_PER_CHECK } from "../../../services/overview/base/top-n.js";
 import {
   filterAsSent,
   inFlightOf,

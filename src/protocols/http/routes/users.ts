@@ -1,10 +1,10 @@
 /** The /access/users routes, which list, add, update and remove individual users. */
 import * as z from "zod";
 import { quoted } from "../../../../common/format.js";
+import { TopN } from "../../../../common/top-n.js";
 import { type AccessChange, ADMINS, type User } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { TopN } from "../../../services/overview/base/top-n.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, warningList } from "../administration/commit.js";

@@ -1,6 +1,7 @@
 /** Finds clients across the cluster by merging each node's local information with the replicated sessions. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.js";
 import {
@@ -11,7 +12,6 @@ import {
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { addedRates, type ClientName, clientKey } from "../base/report.js";
-import { RANKED_PER_CHECK, TopN } from "../base/top-n.js";
 import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
 import { adviceOn } from "./advice.js";
 import { deliveryWarning, diagnose } from "./client-state.js";

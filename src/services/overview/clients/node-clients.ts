@@ -5,10 +5,10 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { TopN } from "../../../../common/top-n.js";
 import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.js";
 import { isEdge } from "../../../state-machine/effects.js";
 import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../base/report.js";
-import { TopN } from "../base/top-n.js";
 import { type Lags, NO_LAG } from "../statistics/lags.js";
 import type { Meters } from "../statistics/meters.js";
 import type { OwnClient } from "./own-clients.js";

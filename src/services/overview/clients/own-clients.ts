@@ -1,6 +1,7 @@
 /** Responds to queries about clients, using this process's own connections and recorded events. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import { deliversTopic } from "../../../base/access/filters.js";
 import type { CertificateId } from "../../../base/access/model.js";
 import { filterMatches } from "../../../base/topic-names/topic-name.js";
@@ -8,7 +9,6 @@ import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type ClientName, clientKey } from "../base/report.js";
-import { RANKED_PER_CHECK, TopN } from "../base/top-n.js";
 import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
 import type { Metered, Meters } from "../statistics/meters.js";
 import { isRefusalEvent, mostRelevantEvent } from "./advice.js";

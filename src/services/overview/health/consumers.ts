@@ -4,13 +4,13 @@
  */
 
 import { formatCount, formatSpan } from "../../../../common/format.js";
+import { TopN } from "../../../../common/top-n.js";
 import {
   type Consumer,
   deadTopicOf,
   isBridgeDestination,
 } from "../../../state-machine/consumers/consumer-view.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "../base/report.js";
-import { TopN } from "../base/top-n.js";
 import { type LagTable, NO_LAG } from "../statistics/lags.js";
 import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import { STALLED_MS, type StalledConsumers } from "./stalled-consumers.js";

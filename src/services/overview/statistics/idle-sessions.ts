@@ -4,10 +4,10 @@
  */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import { TopicTrie } from "../../../base/topic-names/topic-trie.js";
 import type { Machine } from "../../../state-machine/machine.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { RANKED_PER_CHECK } from "../base/top-n.js";
 import type { Meters } from "./meters.js";
 
 /** Limits the index of filters, each of which takes up to about 120 bytes. Further sessions are counted each time. */

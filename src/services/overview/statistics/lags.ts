@@ -4,6 +4,7 @@
  */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { highest, RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Metrics } from "../../../base/runtime/metrics.js";
 import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.js";
@@ -12,7 +13,6 @@ import type { Session, SessionSubscription } from "../../../state-machine/sessio
 import type { Filter } from "../../../topics/filter-set.js";
 import { clientKey, type Lag } from "../base/report.js";
 import { throttled } from "../base/throttled.js";
-import { highest, RANKED_PER_CHECK } from "../base/top-n.js";
 import { lagSumOf, type Term, withheldSumOf } from "./consumer-terms.js";
 import { IdleSessions } from "./idle-sessions.js";
 import { type Metered, rounded } from "./meters.js";

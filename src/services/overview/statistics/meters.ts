@@ -2,10 +2,11 @@
  * Measures message rates per client and per topic. Meters exist only for active clients and topics, so idle
  * ones use no memory or CPU.
  */
+
+import { highest } from "../../../../common/top-n.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ClientName, Rates } from "../base/report.js";
-import { highest } from "../base/top-n.js";
 
 /** The sampling interval. Rates are averaged over the current interval and the previous one. */
 export const STEP_MS = 5_000;

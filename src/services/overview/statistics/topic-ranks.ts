@@ -1,11 +1,11 @@
 /** Finds the topics with the highest rates or stored sizes, without measuring those that cannot be among them. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import { isImportedTopic } from "../../../base/topic-names/imported-topic.js";
 import type { Machine } from "../../../state-machine/machine.js";
 import type { TopicRef } from "../../../state-machine/message.js";
 import type { ReadableStore, SizeFigure } from "../../../store/message-store.js";
-import { RANKED_PER_CHECK } from "../base/top-n.js";
 import type { Meters } from "./meters.js";
 
 export interface TopicSearch {

@@ -44,7 +44,10 @@ export function applyChangeAccess(
   const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
   dropDelaysOf(state, removed);
   for (const accessChanged of state.hooks.accessChanged) accessChanged(state, removed, effects);
-  const sessions = users === null ? [...state.sessions.all()] : state.sessions.ofUsers(users);
+  const sessions =
+    users === null
+      ? state.sessions.page(0, Number.POSITIVE_INFINITY).filter(mayBeAffected)
+      : state.sessions.ofUsers(users);
   // Apply the new permissions to all sessions before disconnecting any client. A disconnect may publish a
   // will message, which must not reach a session that has just lost permission to read it.
   const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
@@ -66,6 +69,11 @@ export function applyLogOut(state: State, { user, cookie, expiresAtMs }: LogOutC
   access.logOut(user, cookie, expiresAtMs);
   accessRecords.touchLogouts(user);
   return DONE;
+}
+
+/** Returns false for an offline session from when access control was off, to which no rule applies yet. */
+function mayBeAffected({ owner, identity }: SessionState): boolean {
+  return owner !== null || identity.by !== "open";
 }
 
 /** Restricts the session to its current permissions, and returns whether its connection may stay open. */

@@ -26,6 +26,8 @@ interface DelayQueries {
     | "topics"
     | "hasTopic"
     | "find"
+    | "earliest"
+    | "schedules"
     | "withKey"
     | "nextNumber"
     | "tally"

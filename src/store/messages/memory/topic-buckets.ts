@@ -4,11 +4,14 @@
  */
 
 import type { Scheduler } from "../../../../common/scheduler.js";
+import { TopN } from "../../../../common/top-n.js";
 import type { SizeFigure, SizeSearch } from "../../message-store.js";
 import { ORDINARY, type RetentionAccount } from "./account.js";
 
 /** The number of ids in a bucket, which has one bit of a mask for each. */
 const BUCKET_IDS = 32;
+/** The number of buckets that a search for the largest topics sorts, which is enough for a usual page. */
+const FIRST_BUCKETS = 256;
 
 interface Summarized extends Readonly<Record<SizeFigure, number>> {
   readonly ref: { readonly id: number; readonly name: string };
@@ -118,11 +121,14 @@ export class TopicBuckets<State extends Summarized> {
   /** See `ReadableStore.visitLargest`. */
   async visitLargest(scheduler: Scheduler, { figure, isWanted, visit }: SizeSearch): Promise<void> {
     // Visit the most promising buckets first, so that `isWanted` soon rejects the others.
-    const buckets = [...this.#buckets.values()].sort((one, other) => {
+    const best = new TopN<Bucket>(FIRST_BUCKETS, (one, other) => {
       const { value, name } = one[figure];
       return other[figure].value - value || (name < other[figure].name ? -1 : 1);
     });
-    for (const bucket of buckets) {
+    for (const bucket of this.#buckets.values()) best.offer(bucket);
+    const first = new Set(best.sorted());
+    const others = [...this.#buckets.values()].filter((bucket) => !first.has(bucket));
+    for (const bucket of [...first, ...others]) {
       const { value, name } = bucket[figure];
       if (value === 0 || !isWanted(name, value)) continue;
       const exact = new Bound();
