@@ -92,10 +92,11 @@ export async function wholeTrial(pageFrom: (from: string | undefined) => Promise
   return total;
 }
 
-export function trialText({ checked, invalid }: Trial): string {
+export function trialText({ checked, invalid, examples }: Trial): string {
   if (checked === 0) return "no stored message to check";
   const result = invalid === 0 ? "none is" : `${formatNumber(invalid)} ${invalid === 1 ? "is" : "are"}`;
-  return `checked ${formatCount(checked, "message")}: ${result} invalid`;
+  const sample = examples.length < invalid ? "; here is the first for each reason" : "";
+  return `checked ${formatCount(checked, "message")}: ${result} invalid${sample}`;
 }
 
 export function exampleText({ kind, topic, id, reason }: Example): string {

@@ -5,7 +5,7 @@ import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason
 import { blocks, code, joined, list, sentence } from "./markdown.js";
 
 const STATUSES = {
-  "Invalid requests": [400, 405, 406, 415, 426],
+  "Invalid requests": [400, 405, 406, 415, 422, 426],
   "Authentication and permissions": [401, 403, 421],
   "Missing, or in conflict": [404, 409, 412, 424],
   "A limit is reached": [413, 429, 507],

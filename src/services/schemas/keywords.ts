@@ -40,7 +40,7 @@ export function correctKeywords(ajv: Ajv, used: (keyword: "if" | "unevaluatedPro
     beforeKeywords(ajv, [keyword], () => used(keyword));
   beforeKeywords(ajv, ["format"], ({ schema, parentSchema, it }) => {
     if (!it.schemaEnv.root.meta && parentSchema["pattern"] === undefined)
-      ajv.logger.warn(`the format ${JSON.stringify(schema)} is not checked; a pattern is`);
+      ajv.logger.warn(`the format ${JSON.stringify(schema)} is not checked; add a pattern to enforce it`);
   });
   beforeKeywords(ajv, ["properties"], ({ schema }) => {
     if (Object.hasOwn(schema, "__proto__")) throw new Error('a property cannot be named "__proto__"');
@@ -49,6 +49,10 @@ export function correctKeywords(ajv: Ajv, used: (keyword: "if" | "unevaluatedPro
     if (Object.values(schema).flat().includes(""))
       throw new Error("a required property cannot have an empty name");
   });
+
+  // With `properties` before `required`, an alternative of a union fails on its tag, which `describe` relies on.
+  const properties = ajv.getKeyword("properties") as CodeKeywordDefinition;
+  ajv.removeKeyword("properties").addKeyword({ ...properties, before: "maxProperties" });
 
   const contains = ajv.getKeyword("contains") as CodeKeywordDefinition;
   ajv.removeKeyword("contains").addKeyword({ ...contains, before: FIRST_ARRAY_KEYWORD });

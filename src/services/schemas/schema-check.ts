@@ -71,11 +71,12 @@ export class CommandSchemaCheck implements SchemaCheck {
   #marked(command: Command, writes: readonly Written[], whenInvalid: WhenInvalid): Command {
     const fault = this.#firstFault(writes);
     if (fault === null) return command;
+    const reason = command.kind === "open-session" ? `the will: ${fault.reason}` : fault.reason;
     const bridge =
       command.kind === "receive" ? this.#replica.machine.consumers.byNumber(command.consumer)?.name : "";
     return {
       ...command,
-      violation: { ...fault, isDeadLettered: whenInvalid === "dead-letter", bridge: bridge ?? "" },
+      violation: { ...fault, reason, isDeadLettered: whenInvalid === "dead-letter", bridge: bridge ?? "" },
     };
   }
 

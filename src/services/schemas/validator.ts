@@ -48,6 +48,8 @@ const TOO_MUCH_WORK =
   "checking the payload takes too much work; send smaller payloads, or simplify the schema";
 const TOO_DEEP = "the payload is nested too deeply to be checked";
 const FIELD_LENGTH_MAX = 120;
+/** A longer pattern, such as the one that zod makes for a date, tells a reader nothing. */
+const PATTERN_SHOWN_MAX = 60;
 const ALTERNATIVES_MAX = 3;
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 
@@ -147,11 +149,13 @@ function describe(errors: readonly ErrorObject[], whole: string): string {
   if (last === undefined) return `${whole} is not valid`;
   if (errors.length === 1 || !["anyOf", "oneOf"].includes(last.keyword) || last.params["passingSchemas"])
     return describeOne(last.keyword === "if" ? (errors[0] ?? last) : last, whole);
+  const failures = errors.slice(0, -1).slice(0, 50);
+  // An alternative that fails on a field with a fixed value, such as `kind`, is not the one that the publisher meant.
+  const meant = failures.filter(
+    (error) => error.keyword !== "const" || error.instancePath === last.instancePath,
+  );
   const alternatives = new Set(
-    errors
-      .slice(0, -1)
-      .slice(0, 50)
-      .map((error) => describeOne(error, whole)),
+    (meant.length > 0 ? meant : failures).map((error) => describeOne(error, whole)),
   );
   const shown = [...alternatives].slice(0, ALTERNATIVES_MAX);
   return (
@@ -172,6 +176,9 @@ function describeOne({ instancePath, keyword, params, message }: ErrorObject, wh
   const forbidden = additionalProperty ?? unevaluatedProperty ?? propertyName;
   if (forbidden !== undefined) return `${field(forbidden)} is not allowed`;
   if (keyword === "false schema") return `${field()} is not allowed`;
+  if (keyword === "not") return `${field()} has a value that the schema excludes`;
+  if (keyword === "pattern" && params["pattern"].length > PATTERN_SHOWN_MAX)
+    return `${field()} does not have the format that its pattern requires`;
   if (keyword === "const") return `${field()} must be ${shortened(JSON.stringify(params["allowedValue"]))}`;
   if (keyword === "enum")
     return `${field()} must be one of ${shortened(JSON.stringify(params["allowedValues"]))}`;

@@ -74,9 +74,7 @@ export function faultOfMessage(
   const own = { steps };
   const fault = validate(value === undefined ? text : value, own);
   shared.steps -= steps - own.steps;
-  return fault !== null && value === undefined
-    ? `the payload is not valid JSON, and as a string it fails: ${fault}`
-    : fault;
+  return fault !== null && value === undefined ? `${fault}, and it is not valid JSON` : fault;
 }
 
 function parsedOrUndefined(text: string): unknown {

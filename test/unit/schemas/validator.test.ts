@@ -23,6 +23,12 @@ function stepsOf(schema: unknown, value: unknown): number {
 }
 
 const NUMBER = { type: "number" };
+const TAGGED = {
+  oneOf: [
+    { properties: { kind: { const: "move" }, speed: { type: "number" } }, required: ["kind", "speed"] },
+    { properties: { kind: { const: "stop" }, seconds: { type: "number" } }, required: ["kind", "seconds"] },
+  ],
+};
 const CLOSED = { additionalProperties: false };
 const TOO_MUCH_WORK = /^checking the payload takes too much work/;
 
@@ -42,11 +48,14 @@ describe("a reason", () => {
     [{ anyOf: [{ required: ["a"] }, { required: ["b"] }] }, "{}", '"a" is missing, or "b" is missing'],
     [{ if: { required: ["a"] }, else: { required: ["b"] } }, "{}", '"b" is missing'],
     [NUMBER, "1e999", "the payload must be number"],
-    [
-      NUMBER,
-      '{"lat":',
-      "the payload is not valid JSON, and as a string it fails: the payload must be number",
-    ],
+    [NUMBER, '{"lat":', "the payload must be number, and it is not valid JSON"],
+    [{ not: { const: 0 } }, "0", "the payload has a value that the schema excludes"],
+    [{ pattern: "^on$" }, "off", 'the payload must match pattern "^on$", and it is not valid JSON'],
+    [{ pattern: "a".repeat(61) }, '"b"', "the payload does not have the format that its pattern requires"],
+    [TAGGED, '{"kind":"stop","seconds":"9"}', '"seconds" must be number'],
+    [TAGGED, '{"kind":"stop"}', '"seconds" is missing'],
+    [TAGGED, '{"kind":"fly"}', '"kind" must be "move", or "kind" must be "stop"'],
+    [{ anyOf: [{ const: "on" }, NUMBER] }, "[]", 'the payload must be "on", or the payload must be number'],
   ])("for %j and %s is: %s", (schema, text, reason) => {
     expect(faultOf(schema, text)).toBe(reason);
   });
@@ -139,7 +148,7 @@ describe("a schema", () => {
   it("gets a warning for each part that has no effect", () => {
     expect(compiled({ requierd: ["a"], type: "string", format: "email" }).warnings).toEqual([
       'unknown keyword: "requierd"',
-      'the format "email" is not checked; a pattern is',
+      'the format "email" is not checked; add a pattern to enforce it',
     ]);
     expect(compiled(NUMBER).warnings).toEqual([]);
   });

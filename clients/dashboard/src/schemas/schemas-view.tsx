@@ -45,11 +45,13 @@ const COLUMNS: readonly Column<Api.TopicSchema>[] = [
   },
   {
     name: "Reason",
-    cell: ({ lastRefusal: last }) =>
-      last && (
+    cell: ({ refused, lastRefusal: last }) =>
+      last ? (
         <span class="wrapping failure">
           <Prose text={last.reason} />
         </span>
+      ) : (
+        refused > 0 && <span class="hint">Hidden, because you may not read its topic.</span>
       ),
   },
 ];

@@ -85,9 +85,10 @@ export class Schemas {
       });
       checked += page.checked;
       invalid += page.invalid;
-      for (const example of page.examples)
-        if (examples.size < EXAMPLES_MAX && !examples.has(example.reason))
-          examples.set(example.reason, example);
+      for (const example of page.examples) {
+        const key = `${example.kind} ${example.reason}`;
+        if (examples.size < EXAMPLES_MAX && !examples.has(key)) examples.set(key, example);
+      }
       if (!page.next) return { checked, invalid, examples: [...examples.values()], warnings: page.warnings };
       from = page.next;
     }
