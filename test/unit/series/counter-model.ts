@@ -14,13 +14,16 @@ export interface MeterOptions {
 }
 
 export interface Counted {
+  /** The index of the reading. */
+  readonly at: number;
   readonly timeMs: number;
+  readonly isRollover?: boolean;
   readonly increase: number;
   readonly list: "resets" | "glitches" | null;
 }
 
 /** A reading with a new value, and the time since the reading before it. */
-type Entry = Reading & { readonly pauseMs: number };
+type Entry = Reading & { readonly pauseMs: number; readonly at: number };
 
 const HOUR_MS = 3_600_000;
 const LIMITS = [65_536, 16_777_216, 2_147_483_648, 4_294_967_296, 1e5, 1e6, 1e7, 1e8, 1e9];
@@ -82,7 +85,7 @@ function applyRules(good: number, before: number, rest: readonly Entry[], { mete
   const rule4 = isOverTenth && !rule1 && !rule2 && !rule3 && (!isUnderHalf || abs(value) <= reach);
   const limit = LIMITS.find((at) => good < at && at - good <= min(at / 100, 10 * pace));
 
-  if (rule4 && limit !== undefined) return { increase: limit - good + value, isReset: true };
+  if (rule4 && limit !== undefined) return { increase: limit - good + value, isReset: true, isRollover: true };
   if (meter === "rising") return { increase: change < 0 ? 0 : null, isReset: false };
   if (meter === "resetting" && isOverTenth && !rule3) return { increase: value, isReset: true };
   if (meter !== undefined) return { increase: null, isReset: false };
@@ -95,7 +98,7 @@ export function countByHand(readings: readonly Reading[], options: MeterOptions 
     const previous = readings[at - 1] ?? reading;
     return previous.value === reading.value
       ? []
-      : [{ ...reading, pauseMs: reading.timeMs - previous.timeMs }];
+      : [{ ...reading, at, pauseMs: reading.timeMs - previous.timeMs }];
   });
   const counted: Counted[] = [];
   let good = readings[0]?.value ?? 0;
@@ -103,13 +106,13 @@ export function countByHand(readings: readonly Reading[], options: MeterOptions 
   while (counted.length < entries.length) {
     const rest = entries.slice(counted.length, counted.length + 21);
     const skipped = rest.slice(0, falseValues(good, before, rest, options));
-    for (const { timeMs } of skipped) counted.push({ timeMs, increase: 0, list: "glitches" });
+    for (const { at, timeMs } of skipped) counted.push({ at, timeMs, increase: 0, list: "glitches" });
     if (skipped.length > 0) continue;
-    const { timeMs, value } = rest[0]!;
+    const { at, timeMs, value } = rest[0]!;
     const ruled = applyRules(good, before, rest, options);
     const increase = ruled.increase ?? value - good;
     const isPlausible = abs(increase) <= (options.maxIncrease ?? Infinity);
-    counted.push({ timeMs, increase: isPlausible ? increase : 0, list: ruled.isReset ? "resets" : null });
+    counted.push({ at, timeMs, increase: isPlausible ? increase : 0, list: ruled.isReset ? "resets" : null, isRollover: ruled.isRollover === true });
     if (ruled.increase === null && isPlausible && increase !== 0) before = increase;
     good = value;
   }

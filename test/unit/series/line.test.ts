@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { timePropertyIn } from "../../../src/state-machine/message-properties.js";
 import { SeriesCache } from "../../../src/store/series/cache.js";
 import { METERS } from "../../../src/store/series/counter-rules.js";
 import type { AggregatedLine, LinePlan } from "../../../src/store/series/line.js";
@@ -28,8 +29,10 @@ const ZONES = [null, "Asia/Kathmandu", "Europe/Berlin", "Australia/Lord_Howe"].m
 const OTHER_TOPIC = 2;
 
 type Payload = { id: number; v?: number | string | null; at: number };
+/** The word that a failing sensor sends as its whole payload. */
+const BARE = "unknown";
 /** What a failing sensor sends as its value. The last two do not say that there is none. */
-const FAILURES = [null, "unavailable", "UNDEF", "nan", undefined, "warming up"];
+const FAILURES = [BARE, null, "unavailable", "UNDEF", "nan", undefined, "warming up"];
 const CONDITIONS: Record<string, (payload: Payload) => boolean> = {
   "id = 7": ({ id }) => id === 7,
   "id != 8": ({ id }) => id !== 8,
@@ -74,6 +77,8 @@ const round = fc.record({
   messages: fc.array(message, { minLength: 40, maxLength: 80 }),
   isImport: fc.constantFrom(false, false, false, true),
   hasProperty: fc.boolean(),
+  /** How many of the first messages are hours apart. */
+  rare: fc.constantFrom(0, 0, 6, 14, 25),
   deeds: fc.array(fc.constantFrom("pack", ...DEEDS), { maxLength: 2 }),
   place: fc.nat(),
   asks: fc.array(ask, { minLength: 6, maxLength: 6 }),
@@ -82,12 +87,12 @@ const round = fc.record({
 function messagesOf(
   house: House,
   meter: { value: number },
-  { messages, isImport, hasProperty }: ValueOf<typeof round>,
+  { messages, isImport, hasProperty, rare }: ValueOf<typeof round>,
 ) {
   let failing = 0;
-  return messages.flatMap(({ wait, late, rise, fault, failure, outage, id, lasts }) => {
+  return messages.flatMap(({ wait, late, rise, fault, failure, outage, id, lasts }, nth) => {
     failing = Math.max(outage, failing - 1);
-    house.nowMs += wait * MINUTE_MS;
+    house.nowMs += (nth < rare ? 299 + wait : wait) * MINUTE_MS;
     meter.value = { reset: rise, replace: 5_000, lose: meter.value - 30 }[fault] ?? meter.value + rise;
     const v = fault === "missing" || failing > 0 ? failure : fault === "zero" ? 0 : meter.value;
     // The device's clock is a second slow, so that its times are never mistaken for times of storage.
@@ -95,7 +100,7 @@ function messagesOf(
     return [isImport ? IMPORTED : house.live, OTHER_TOPIC].map((topicId) => {
       house.stream.timeMs = house.nowMs;
       return house.stream.message(topicId, {
-        payload: JSON.stringify({ id, v, at }),
+        payload: v === BARE ? v : JSON.stringify({ id, v, at }),
         expiresAtMs: lasts && house.nowMs + lasts * MINUTE_MS,
         ...((isImport || (hasProperty && late >= 0)) && { properties: timeProperty(at) }),
       });
@@ -154,8 +159,13 @@ function questionOf(
 function naiveReadings(house: House, history: readonly StoredMessage[], asked: ValueOf<typeof ask>) {
   const readings = history.flatMap((stored) => {
     const { position, topic, properties, timestampMs, expiresAtMs } = stored;
-    const payload: Payload = JSON.parse(`${Buffer.from(stored.payload)}`);
+    const text = `${Buffer.from(stored.payload)}`;
     if (!asked.hasExpired && expiresAtMs !== 0 && house.expiryOf(stored) <= house.nowMs) return [];
+    if (text === BARE) {
+      const own = topic.id === IMPORTED || asked.time !== "stored" ? timePropertyIn(properties) : null;
+      return [{ position, value: null, timeMs: own === null ? house.dateOf(timestampMs) : Number(own) }];
+    }
+    const payload: Payload = JSON.parse(text);
     if (payload.v === undefined || payload.v === "warming up") return [];
     if (asked.where !== null && !CONDITIONS[asked.where]!(payload)) return [];
     const isOwn =
@@ -178,12 +188,18 @@ function expectAsModel(
 ) {
   const naive = naiveSeries(readings, { ...plan, stepMs, zone: plan.local.zone?.name ?? "UTC" });
   const { resets, glitches } = counter?.lists ?? {};
-  expect({ points, silence, resets: resets?.count, glitches: glitches?.count }).toEqual(naive);
+  expect({ points, silence, resets: resets?.count, glitches: glitches?.count }).toEqual({
+    ...naive,
+    points: naive.points.map((point) =>
+      "estimated" in point && point.estimated ? { ...point, increase: expect.closeTo(point.increase, 8) } : point,
+    ),
+  });
 }
 
 it("a time series is the same with and without precomputed summaries, and equals a naive computation", async () => {
   const saved = { reading: 0, counter: 0, state: 0 };
   const seen = { points: 0, scanned: 0, compressedBytes: 0 };
+  let estimates = 0;
   const lives = fc.array(round, { minLength: 5, maxLength: 5 });
   const property = fc.asyncProperty(fc.constantFrom(...STARTS), lives, async (startMs, rounds) => {
     const house = Object.assign(new House(), { nowMs: startMs });
@@ -206,11 +222,13 @@ it("a time series is the same with and without precomputed summaries, and equals
         expect(await house.read(question, true, { runs: 10, waiting: 12 })).toEqual(plain);
         seen.points += plain.points.length;
         seen.scanned += scanned;
+        estimates += plain.points.filter((point) => point.estimated).length;
       }
     }
   });
   await fc.assert(property, { numRuns: sample(12, 300), endOnFailure: true });
   for (const figure of Object.values({ ...saved, ...seen })) expect(figure).toBeGreaterThan(1_000);
+  expect(estimates).toBeGreaterThan(50);
 });
 
 it("a repeated time series is the same from the cache, and through the RPCs of an edge, whatever happens in between", async () => {

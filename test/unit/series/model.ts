@@ -16,12 +16,15 @@ interface Step {
   values: number[];
   held: { value: number; ms: number }[];
   increase: number;
+  /** A meter's value during a step without readings. */
+  meter?: number;
+  estimated?: true;
 }
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
-/** The number of changes before its range that a counter query reads, as docs/internals/features.md says. */
-const CHANGES_BEFORE = 24;
+/** The number of changes on each side of its range that a counter query reads, as docs/internals/features.md says. */
+const CHANGES_AROUND = 24;
 
 const sum = (values: number[]) => values.reduce((total, value) => total + value, 0);
 
@@ -53,13 +56,39 @@ function boundariesOf(fromMs: number, toMs: number, { stepMs, zone }: Query): nu
   return boundaries;
 }
 
-function countedIn(all: readonly Reading[], query: Query) {
+/** Applies "When an increase counts" of docs/reference/time-series.md. Each increase gets the time that it covers. */
+function increasesOf(reports: readonly Report[], query: Query) {
   const { sinceMs, beforeMs } = query;
-  const changes = all.flatMap(({ timeMs, value }, at) =>
-    at > 0 && timeMs < sinceMs && value !== all[at - 1]!.value ? [at - 1] : [],
-  );
-  const counted = countByHand(all.slice(changes.at(-CHANGES_BEFORE) ?? 0), query);
-  return counted.filter(({ timeMs }) => timeMs >= sinceMs && timeMs < beforeMs);
+  const all = reports.flatMap(({ timeMs, value }, nth) => (value === null ? [] : [{ timeMs, value, nth }]));
+  const changes = [...all.keys()].filter((at) => at > 0 && all[at]!.value !== all[at - 1]!.value);
+  const first = changes.filter((at) => all[at]!.timeMs < sinceMs).at(-CHANGES_AROUND) ?? 1;
+  const last = changes.filter((at) => all[at - 1]!.timeMs >= beforeMs)[CHANGES_AROUND - 1] ?? all.length;
+  const readings = all.slice(first - 1, last + 1);
+  const counted = countByHand(readings, query);
+  const increases = counted.flatMap(({ timeMs, increase, list, isRollover }, nth) => {
+    if (increase === 0) return [];
+    const withFalse = counted.slice(1 + counted.findLastIndex((it, other) => other < nth && it.list !== "glitches"), nth + 1);
+    const earlier = readings[withFalse[0]!.at - 1]!;
+    return {
+      increase,
+      earlier,
+      timeMs,
+      isReset: list === "resets" && !isRollover,
+      crossesNoValue: withFalse.some((it) => reports[readings[it.at]!.nth - 1]!.value === null),
+      silenceMs: reports[earlier.nth + 1]!.timeMs - earlier.timeMs,
+    };
+  });
+  const rises = increases.filter(({ isReset }) => !isReset);
+  const pattern = rises.map(({ silenceMs }) => (silenceMs > 5 * HOUR_MS ? "s" : "-")).join("");
+  const rarelyRead = pattern.replace(readings.length < 24 ? /^s+$|s{8,}/g : /s{8,}/g, (row) => row.toUpperCase());
+  const timed = increases.map((one) => {
+    const { increase, earlier, timeMs, isReset, crossesNoValue } = one;
+    const isSpread = crossesNoValue || rarelyRead[rises.indexOf(one)] === "S";
+    const [fromMs, toMs] =
+      isReset || earlier.timeMs === timeMs ? [timeMs, timeMs + 1] : [isSpread ? earlier.timeMs : timeMs - 1, timeMs];
+    return { increase, fromMs, toMs, meter: earlier.value };
+  });
+  return { timed, counted: counted.filter(({ timeMs }) => timeMs >= sinceMs && timeMs < beforeMs) };
 }
 
 /** A reading, or a report that there is no value. */
@@ -70,7 +99,8 @@ export function naiveSeries(reports: readonly Report[], query: Query) {
   const all = reports.filter((report): report is Reading => report.value !== null);
   const inside = all.filter(({ timeMs }) => timeMs >= sinceMs && timeMs < beforeMs);
   const endMs = Math.min(beforeMs, Math.max(nowMs, inside.at(-1)?.timeMs ?? 0));
-  const boundaries = boundariesOf(Math.max(sinceMs, all[0]?.timeMs ?? endMs), endMs, query);
+  const lastMs = Math.min(beforeMs, Math.max(endMs, all.at(-1)?.timeMs ?? 0));
+  const boundaries = boundariesOf(Math.max(sinceMs, all[0]?.timeMs ?? endMs), lastMs, query);
   const steps = new Map<number, Step>();
   const stepAt = (timeMs: number) => {
     const start = boundaries.findLast((boundary) => boundary <= timeMs)!;
@@ -91,12 +121,23 @@ export function naiveSeries(reports: readonly Report[], query: Query) {
     }
   }
 
-  const counted = kind === "counter" ? countedIn(all, query) : undefined;
-  for (const { timeMs, increase } of counted ?? []) stepAt(timeMs).increase += increase;
+  const { timed = [], counted } = kind === "counter" ? increasesOf(reports, query) : {};
+  for (const { increase, fromMs, toMs, meter } of timed) {
+    const [startMs, stopMs] = [Math.max(fromMs, sinceMs), Math.min(toMs, beforeMs)];
+    if (startMs >= stopMs) continue;
+    const cuts = [startMs, ...boundaries.filter((at) => at > startMs && at < stopMs), stopMs];
+    for (const [nth, cut] of cuts.slice(0, -1).entries()) {
+      const share = (cuts[nth + 1]! - cut) / (toMs - fromMs);
+      const step = Object.assign(stepAt(cut), { meter }, share < 1 && { estimated: true });
+      step.increase += share * increase;
+    }
+  }
 
   const points = [...steps]
     .sort(([a], [b]) => a - b)
-    .map(([time, { values, held, increase }]) => {
+    .map(([time, { values, held, increase, meter, estimated }]) => {
+      if (kind === "counter" && values.length === 0)
+        return { time, count: 0, min: meter, max: meter, mean: meter, last: meter, increase, estimated };
       const both = [...values, ...held.map(({ value }) => value)];
       const last = values.at(-1) ?? held[0]!.value;
       const point = { time, count: values.length, min: Math.min(...both), max: Math.max(...both), last };
@@ -105,7 +146,7 @@ export function naiveSeries(reports: readonly Report[], query: Query) {
       if (kind === "state")
         return { ...point, mean: heldMs > 0 ? area / heldMs : last, integral: area / HOUR_MS };
       const mean = sum(values) / values.length;
-      return kind === "counter" ? { ...point, mean, increase } : { ...point, mean, sum: sum(values) };
+      return kind === "counter" ? { ...point, mean, increase, estimated } : { ...point, mean, sum: sum(values) };
     });
   const countOf = (name: string) => counted?.filter(({ list }) => list === name).length;
   const silence = silences.sort((a, b) => b.ms - a.ms)[0];
