@@ -58,6 +58,11 @@ export class FieldValue {
     return this.#number;
   }
 
+  /** Whether the number was read without decoding the text, which shows that it has no unit. */
+  get isPlainNumber(): boolean {
+    return this.number !== null && this.#text === undefined;
+  }
+
   /**
    * The field's numeric value as a normalized string that keeps every digit, or `null` if it is not a number.
    * It distinguishes long numbers that would round to the same double.

@@ -49,7 +49,7 @@ const options = {
   },
   closed: {
     kind: oneOf(["start", "end"] as const),
-    help: "with --kind counter, the boundary that a step includes: with end, a reading at midnight counts for the day before (default: start)",
+    help: "has no effect: a counter's reading at midnight always completes the day before, for which nodes up to 1.3.0 need end",
   },
   meter: {
     kind: oneOf(METERS),
@@ -94,8 +94,8 @@ function textOf(
   const short = (value = 0): number => Number(value.toPrecision(TABLE_DIGITS));
   const rows = linesOf(found).flatMap(({ names, points }) =>
     points.map((exact) => {
-      const { mean, sum, integral } = exact;
-      const point = csv ? exact : { ...exact, mean: short(mean), sum: short(sum), integral: short(integral) };
+      const { mean, sum, integral, increase = 0, estimated } = exact;
+      const point = csv ? exact : { ...exact, mean: short(mean), sum: short(sum), integral: short(integral), increase: estimated ? short(increase) : increase };
       return [...names.map(csv ? csvText : oneLine), ...cellsOf(point, figures, local)];
     }),
   );
@@ -146,7 +146,8 @@ export const series: CliCommand = {
     () => `Each row has the start of a step, and the count, minimum, maximum, mean and last of its values. With
 a filter, or several topics or fields, each row begins with its topic and field. Messages without a
 numeric value are counted on standard error, which also lists a counter's resets, glitches and
-jumps.
+jumps. A counter's row is marked as estimated if it has a share of an increase that was spread over
+several steps.
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -69,8 +69,8 @@ export class SeriesCache {
     const { source, query } = reader;
     const { index } = source;
     if (index === null) return undefined;
-    const { step, local, delayMs, holdMs } = steps;
-    const key = JSON.stringify([index.key, query.selection, local.zone?.name, step, delayMs, holdMs]);
+    const { step, local, holdMs } = steps;
+    const key = JSON.stringify([index.key, query.selection, local.zone?.name, step, holdMs]);
     const dates = around.dates.placed;
     const entry = this.#entries.get(key);
     const pages = entry?.dates === dates ? entry.pages : [];

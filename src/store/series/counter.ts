@@ -1,6 +1,6 @@
 /**
  * Computes how much a counter, such as an energy meter, has counted, by applying counter-rules.ts to its
- * readings in time order. This module does no I/O.
+ * readings in time order, and counter-timing.ts to the increases. This module does no I/O.
  *
  * A repeated value changes nothing, so a false zero may last all night. Nothing here depends on the step of
  * the time series, so neither does its total.
@@ -15,10 +15,11 @@ import {
   LOOK_AHEAD,
   type Situation,
 } from "./counter-rules.js";
+import { type AddIncrease, CounterTiming, type Interval, justBefore } from "./counter-timing.js";
 
 /** The maximum length of each list of resets, glitches and jumps. */
 export const EVENTS_MAX = 20;
-/** The number of changes before a time range that a `Counter` needs to judge the range's first readings. */
+/** The number of changes on each side of a time range that a `Counter` needs to judge those within it. */
 export const CONTEXT_CHANGES = 24;
 /** The maximum number of readings to give a `Counter` from each side of its time range. */
 export const CONTEXT_READINGS_MAX = 10_000;
@@ -45,50 +46,61 @@ export interface CounterFindings {
 
 /** The statistics of consecutive readings. */
 export interface CounterPage extends ChangeStatistics {
+  readonly count: number;
   readonly first: Readonly<Record<"timeMs" | "value", number>>;
   readonly last: CounterPage["first"];
 }
 
 export type CounterPlan = CounterOptions & Readonly<Record<"sinceMs" | "beforeMs", number>>;
-/** Adds `to - from` to the step that contains `timeMs`. */
-type AddIncrease = (timeMs: number, from: number, to: number) => void;
+
+type PendingChange = Change & Interval;
 
 const noEvents = (): CounterEvents => ({ count: 0, latest: [] });
 
 export class Counter {
   readonly #plan: CounterPlan;
-  readonly #addIncrease: AddIncrease;
+  readonly #timing: CounterTiming;
   readonly #lists: CounterLists = { resets: noEvents(), glitches: noEvents(), jumps: noEvents() };
   readonly #doubts = { fall: noEvents(), size: noEvents() };
   #fallen = 0;
   /** The changes that wait to be compared with later ones, oldest first. */
-  readonly #pending: Change[] = [];
+  readonly #pending: PendingChange[] = [];
   /** The last value that was accepted as true, or NaN before the first reading. */
   #value = Number.NaN;
   /** The last change that counted as it is, with its sign, or 0 if there has been none. */
   #lastChange = 0;
+  /** The time of the last reading with a value. */
   #lastMs = 0;
+  /** When a report first said that there is no value since that reading, or `null` if none has. */
+  #gapMs: number | null = null;
+  #readings = 0;
 
-  /** `addIncrease` is called in time order for readings within the range, up to a few changes after `add`. */
+  /** `addIncrease` also gets the increases outside the range. It is called up to a few changes after `add`. */
   constructor(plan: CounterPlan, addIncrease: AddIncrease) {
     this.#plan = plan;
-    this.#addIncrease = addIncrease;
+    this.#timing = new CounterTiming(addIncrease);
   }
 
-  /** Whether readings after the end of the time range can still affect the result. */
-  get isWaiting(): boolean {
-    return this.#pending.some(({ timeMs }) => this.#isInRange(timeMs));
-  }
-
-  /** Takes the next reading in time order, which may lie outside the time range. */
+  /** Takes the next reading in time order, which may lie outside the time range. NaN says that there is no value. */
   add(timeMs: number, value: number): void {
+    if (Number.isNaN(value)) {
+      this.#gapMs ??= timeMs;
+      return;
+    }
     if (Number.isNaN(this.#value)) this.#value = value;
-    else if (this.#continuesWith(value)) this.#advance(timeMs, value);
-    else if (value !== this.#pending.at(-1)?.value) {
-      this.#pending.push({ timeMs, gapMs: timeMs - this.#lastMs, value });
-      this.#settle(LOOK_AHEAD);
+    else if (value !== (this.#pending.at(-1)?.value ?? this.#value)) {
+      const fromMs = this.#lastMs;
+      const silenceMs = (this.#gapMs ?? timeMs) - fromMs;
+      const change = { timeMs, gapMs: timeMs - fromMs, value, fromMs, silenceMs, hasGap: this.#gapMs !== null };
+      if (this.#continuesWith(value)) this.#advance(change);
+      else {
+        this.#pending.push(change);
+        this.#settle(LOOK_AHEAD);
+      }
     }
     this.#lastMs = timeMs;
+    this.#gapMs = null;
+    this.#readings += 1;
   }
 
   /**
@@ -96,21 +108,27 @@ export class Counter {
    * from disk. Returns false, and does nothing, if the caller must pass each reading to `add` instead.
    */
   skip(page: CounterPage): boolean {
-    const { first, last, lastChange, fallen } = page;
+    const { count, first, last, lastChange, fallen } = page;
     const continues = Number.isNaN(this.#value) || this.#continuesWith(first.value);
     if (lastChange !== 0 && !(continues && areAllPlain(page, this.#plan))) return false;
+    // Within the bucket, it does not matter which increases are spread. But a long silence at either end may
+    // belong to a streak that goes on beyond it.
+    if (page.startsSlowly || page.endsSlowly) return false;
     this.add(first.timeMs, first.value);
+    if (count === 0) return true;
     if (lastChange !== 0) {
-      this.#count(last.timeMs, first.value, last.value, fallen);
+      this.#count({ ...last, fromMs: first.timeMs, silenceMs: 0, hasGap: false }, first.value, fallen);
       this.#lastChange = lastChange;
     }
     this.#lastMs = last.timeMs;
+    this.#readings += count - 1;
     return true;
   }
 
   /** Processes the buffered readings, and returns what was irregular in the whole time range. */
   finish(): CounterFindings {
     this.#settle(0);
+    this.#timing.finish(this.#readings);
     return { lists: this.#lists, doubts: this.#doubts, fallen: rounded(this.#fallen, 6) };
   }
 
@@ -125,49 +143,60 @@ export class Counter {
   #settle(lookAhead: number): void {
     const pending = this.#pending;
     while (hasChanges(pending)) {
-      const [{ timeMs, value }] = pending;
-      if (isPlain(this.#value, value, this.#plan)) {
-        this.#advance(timeMs, value);
+      const [change] = pending;
+      if (isPlain(this.#value, change.value, this.#plan)) {
+        this.#advance(change);
         pending.shift();
       } else if (pending.length <= lookAhead) return;
-      else
-        pending.splice(0, this.#apply({ from: this.#value, lastChange: this.#lastChange, changes: pending }));
+      else this.#apply(pending);
     }
   }
 
-  /** Applies the rules to an irregular change, and returns how many changes that has dealt with. */
-  #apply(situation: Situation): number {
-    const falseValues = situation.changes.slice(0, falseValueCount(situation, this.#plan));
-    for (const change of falseValues) this.#report(this.#lists.glitches, change, 0);
-    if (falseValues.length > 0) return falseValues.length;
+  /** Applies the rules to the first of `changes`, which is irregular, and removes those that it has dealt with. */
+  #apply(changes: [PendingChange, ...PendingChange[]]): void {
+    const situation: Situation = { from: this.#value, lastChange: this.#lastChange, changes };
+    const [change] = changes;
+    const falseValues = changes.splice(0, falseValueCount(situation, this.#plan));
+    if (falseValues.length > 0) {
+      for (const it of falseValues) if (this.#isInRange(it.timeMs)) this.#report(this.#lists.glitches, it, 0);
+      // A true value always follows. Its increase began at the last true one.
+      const hasGap = [...falseValues, changes[0]].some((it) => it.hasGap);
+      changes[0] = { ...changes[0], fromMs: change.fromMs, silenceMs: change.silenceMs, hasGap };
+      return;
+    }
 
-    const [change] = situation.changes;
-    const { timeMs, value } = change;
+    const { fromMs, timeMs, value } = change;
     const { start, isReset, doubt } = judge(situation, this.#plan);
-    if (isReset) this.#report(this.#lists.resets, change, value - start);
-    if (doubt !== null)
+    changes.shift();
+    if (isReset && this.#isInRange(timeMs)) this.#report(this.#lists.resets, change, value - start);
+    // A doubtful increase can reach into the range, although its reading comes later.
+    if (doubt !== null && timeMs >= this.#plan.sinceMs && fromMs < this.#plan.beforeMs)
       for (const list of [this.#lists.jumps, this.#doubts[doubt]]) this.#report(list, change, value - start);
-    if (start === situation.from) this.#advance(timeMs, value);
-    else this.#count(timeMs, start, value, 0);
-    return 1;
+    if (start === situation.from) this.#advance(change);
+    else if (start === value) this.#value = value;
+    else if (start !== 0) this.#count(change, start, 0);
+    else {
+      this.#timing.addAfterReset({ fromMs, toMs: timeMs, from: 0, to: value, previous: this.#value });
+      this.#value = value;
+    }
   }
 
   /** Counts a change as it is, and remembers it for comparison with later changes. */
-  #advance(timeMs: number, value: number): void {
+  #advance(change: PendingChange): void {
     const from = this.#value;
-    this.#lastChange = value - from || this.#lastChange;
-    this.#count(timeMs, from, value, Math.max(0, from - value));
+    if (change.value === from) return;
+    this.#lastChange = change.value - from;
+    this.#count(change, from, Math.max(0, from - change.value));
   }
 
-  #count(timeMs: number, from: number, to: number, fallen: number): void {
+  #count(change: Omit<PendingChange, "gapMs">, from: number, fallen: number): void {
+    const { fromMs, timeMs: toMs, value: to } = change;
+    this.#timing.add({ fromMs, toMs, from, to, previous: this.#value }, change);
     this.#value = to;
-    if (!this.#isInRange(timeMs)) return;
-    if (from !== to) this.#addIncrease(timeMs, from, to);
-    this.#fallen += fallen;
+    if (this.#isInRange(justBefore(fromMs, toMs))) this.#fallen += fallen;
   }
 
   #report(events: CounterEvents, { timeMs, value }: Change, increase: number): void {
-    if (!this.#isInRange(timeMs)) return;
     events.count += 1;
     events.latest.push({ time: timeMs, from: this.#value, to: value, increase: rounded(increase, 12) });
     if (events.latest.length > EVENTS_MAX) events.latest.shift();
@@ -178,7 +207,7 @@ export class Counter {
   }
 }
 
-function hasChanges(changes: Change[]): changes is [Change, ...Change[]] {
+function hasChanges(changes: PendingChange[]): changes is [PendingChange, ...PendingChange[]] {
   return changes.length > 0;
 }
 

@@ -69,21 +69,14 @@ export function assertFewSteps(firstMs: number, lastMs: number, stepMs: number):
 export class Grid {
   readonly step: SeriesStep;
   readonly #local: LocalTime;
-  readonly #delayMs: number;
 
-  /** Each step begins `delayMs` after the full hour, midnight or other boundary to which it is aligned. */
-  constructor(step: SeriesStep, local: LocalTime, delayMs = 0) {
+  constructor(step: SeriesStep, local: LocalTime) {
     this.step = step;
     this.#local = local;
-    this.#delayMs = delayMs;
   }
 
   /** Returns the start time of the time series bucket that contains `timeMs`. */
   startOf(timeMs: number): number {
-    return this.#boundaryOf(timeMs - this.#delayMs) + this.#delayMs;
-  }
-
-  #boundaryOf(timeMs: number): number {
     const offset = this.#local.offsetAt(timeMs);
     const localStart = this.#floor(timeMs + offset);
     let start = localStart - offset;
@@ -97,7 +90,7 @@ export class Grid {
     // two occurrences apart. A longer bucket, such as a day, contains both.
     const continuesStep =
       earlier !== offset && this.step.ms > HOUR_MS && this.#floor(start - 1 + earlier) === localStart;
-    return continuesStep ? this.#boundaryOf(start - 1) : start;
+    return continuesStep ? this.startOf(start - 1) : start;
   }
 
   /** Returns the start of the step after the step that begins at `start`. */

@@ -18,7 +18,7 @@ import { type PositionRange, type ReadingQuery, readingsIn, type ScannedPage } f
 import { type LineContext, type LineSource, pause, SourceReader } from "./source.js";
 import { mergePages } from "./summary-merge.js";
 import { type SummarizedPage, summarizedPages } from "./summary-query.js";
-import { isGap, type RunStatistics, SCALE, type SeriesReading, Steps, type StepsOptions } from "./sums.js";
+import { isGap, type RunStatistics, type SeriesReading, Steps, type StepsOptions } from "./sums.js";
 import { type OrderLimits, TimeOrder } from "./time-order.js";
 
 export interface LinePlan extends ReadingQuery, StepsOptions, CounterOptions, Omit<Shape, "endMs"> {
@@ -33,6 +33,8 @@ export interface AggregatedLine {
   readonly stepMs: number;
   readonly points: readonly AggregatedPoint[];
   readonly tally: Tally;
+  /** The unit of the points, if the readings have one. */
+  readonly unit?: string | undefined;
   /** The resets and glitches in the queried period. Present only for a counter. */
   readonly counter?: CounterFindings | undefined;
   /** The longest time for which a value of a state was held without a reading, if that is long. */
@@ -62,7 +64,29 @@ const NEEDED_BEFORE: Readonly<Record<SeriesKind, NeighbourLimits>> = {
   counter: { readings: CONTEXT_READINGS_MAX, changes: CONTEXT_CHANGES },
 };
 
-export class LineReader {
+/**
+ * Aggregates the queried field of all `sources` into the points of one time series. Throws `invalid_request` if
+ * there are too many points.
+ */
+export async function readSeries(
+  sources: readonly LineSource[],
+  plan: LinePlan,
+  around: CachingContext,
+  limits?: OrderLimits,
+): Promise<AggregatedLine> {
+  const line = await new LineReader(sources, plan, around, limits).read();
+  const [latest, other] = line.tally.units ?? [];
+  // If no reading in the period has a unit, only a counter can combine several from outside it.
+  const unit = latest !== undefined && (latest.timeMs >= 0 || (other && plan.kind === "counter")) ? latest.unit : undefined;
+  // The unit is known only once all readings have been seen, so a series with several is read again.
+  const { tally: { units: _, ...tally }, ...rest } =
+    unit === undefined || other === undefined
+      ? line
+      : await new LineReader(sources, { ...plan, selection: { ...plan.selection, unit } }, around, limits).read();
+  return { ...rest, tally, unit };
+}
+
+class LineReader {
   readonly #readers: readonly SourceReader[];
   readonly #cached: ReadonlyMap<SourceReader, CachedLine | undefined>;
   readonly #plan: LinePlan;
@@ -80,7 +104,7 @@ export class LineReader {
 
   /** Creates a reader for one time series, which combines the readings of all `sources`. */
   constructor(sources: readonly LineSource[], plan: LinePlan, around: CachingContext, limits?: OrderLimits) {
-    const query = { ...plan, selection: { ...plan.selection, hasGaps: plan.kind === "state" } };
+    const query = { ...plan, selection: { ...plan.selection, hasGaps: plan.kind !== "reading" } };
     this.#readers = sources.map((source) => new SourceReader(source, query, around));
     this.#cached = new Map(this.#readers.map((it) => [it, around.cache?.open(it, plan, around)]));
     this.#plan = plan;
@@ -88,13 +112,9 @@ export class LineReader {
     this.#steps = new Steps(plan);
     this.#order = new TimeOrder(around, limits);
     this.#before = new Neighbours("before", NEEDED_BEFORE[plan.kind]);
-    this.#after = new Neighbours("after", { readings: plan.kind === "counter" ? CONTEXT_READINGS_MAX : 0 });
+    this.#after = new Neighbours("after", plan.kind === "counter" ? NEEDED_BEFORE.counter : { readings: 0 });
   }
 
-  /**
-   * Aggregates the queried field into the points of a time series. Throws `invalid_request` if there are too
-   * many points.
-   */
   async read(): Promise<AggregatedLine> {
     try {
       return await this.#aggregate();
@@ -114,6 +134,7 @@ export class LineReader {
     const prior = this.#before.readings.find((reading) => !isGap(reading)) ?? null;
     const endMs = Math.min(plan.beforeMs, Math.max(plan.nowMs, steps.lastMs));
     if (plan.kind === "state") this.#widenForState(prior, endMs);
+    if (plan.kind === "counter") await this.#widenForCounter(prior);
     await this.#addPending();
     const held = plan.kind === "state" ? new HeldValues(steps, prior, plan) : undefined;
     if (held !== undefined) await this.#order.replay(held);
@@ -138,6 +159,14 @@ export class LineReader {
     const priorMs = prior?.timeMs ?? Number.NEGATIVE_INFINITY;
     const fromMs = prior !== null && priorMs + holdMs > sinceMs ? sinceMs : firstMs;
     if (fromMs < endMs) this.#steps.widen(fromMs, Math.min(endMs, Math.max(priorMs, lastMs) + holdMs) - 1);
+  }
+
+  /** Extends a chart of a counter to each end of the period that an increase may cross. */
+  async #widenForCounter(prior: SeriesReading | null): Promise<void> {
+    const { sinceMs, beforeMs } = this.#plan;
+    await this.#after.complete();
+    const continues = !this.#after.readings.every(isGap);
+    this.#steps.widen(prior === null ? this.#steps.firstMs : sinceMs, continues ? beforeMs - 1 : this.#steps.lastMs);
   }
 
   /**
@@ -326,26 +355,20 @@ export class LineReader {
 
   #add(reader: SourceReader, page: PositionRange, runs: readonly RunStatistics[], tally: Tally): void {
     this.#steps.add(runs);
-    const { kind } = this.#plan;
-    if (kind !== "reading")
-      this.#order.add(reader, page, runs, kind === "state" ? (tally.skipped?.count ?? 0) : 0);
+    if (this.#plan.kind !== "reading")
+      this.#order.add(reader, page, runs, (tally.skipped?.count ?? 0) + (tally.otherUnits?.count ?? 0));
     addTally(this.#tally, tally);
   }
 
   /** Computes how much a counter rose in each time bucket. */
   async #addIncreases(): Promise<CounterFindings> {
-    const counter = new Counter(this.#plan, (timeMs, from, to) => {
-      const sums = this.#steps.at(timeMs);
-      if (sums === undefined) return;
-      sums.increase += to * SCALE - from * SCALE;
-      sums.magnitude = Math.max(sums.magnitude, Math.abs(from), Math.abs(to));
-    });
+    const { sinceMs, beforeMs } = this.#plan;
+    const counter = new Counter(this.#plan, (increase) => this.#steps.addIncrease(increase, sinceMs, beforeMs));
     const add = ({ timeMs, value }: SeriesReading): void => counter.add(timeMs, value);
     const skip = (run: RunStatistics): boolean => counter.skip(run);
     await this.#order.feed({ add }, this.#before.readings.toReversed());
     await this.#order.replay({ add, skip });
-    if (counter.isWaiting) await this.#after.complete();
-    await this.#order.feed({ add: (reading) => counter.isWaiting && add(reading) }, this.#after.readings);
+    await this.#order.feed({ add }, this.#after.readings);
     return counter.finish();
   }
 }

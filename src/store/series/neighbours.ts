@@ -3,11 +3,12 @@
  * continues from the reading before the period, and a counter needs several to recognize a glitch.
  */
 import { firstIndex } from "../../../common/search.js";
-import { byTime, type SeriesReading } from "./sums.js";
+import { byTime, isGap, type SeriesReading } from "./sums.js";
 
 /**
  * Limits how many readings are collected from just outside a query's period. Collecting stops after
- * `readings` readings, or once their value has changed `changes` times.
+ * `readings` readings, or once their value has changed `changes` times. With `changes`, only readings with a
+ * value count.
  */
 export interface NeighbourLimits {
   readonly readings: number;
@@ -33,13 +34,18 @@ export class Neighbours {
     const near = readings.filter(({ timeMs }) => this.#needs(timeMs));
     if (near.length === 0) return;
     const all = near.concat(this.readings).sort((a, b) => this.#sign * byTime(a, b));
+    const { readings: readingsMax, changes: changesMax } = this.#limits;
+    const counted = changesMax === undefined ? all : all.filter((reading) => !isGap(reading));
     let changes = 0;
-    const last = all.findIndex(({ value }, at) => {
-      if (at > 0 && value !== all[at - 1]?.value) changes += 1;
-      return at + 1 === this.#limits.readings || changes === this.#limits.changes;
+    const farthest = counted.find(({ value }, at) => {
+      if (at > 0 && value !== counted[at - 1]?.value) changes += 1;
+      return at + 1 === readingsMax || changes === changesMax;
     });
-    this.farthestMs = all[last]?.timeMs ?? null;
-    this.readings = last === -1 ? all : all.slice(0, last + 1);
+    this.farthestMs = farthest?.timeMs ?? null;
+    const kept = farthest === undefined ? all : all.slice(0, all.indexOf(farthest) + 1);
+    // A device can say for months that it has no value. Only the two ends of such a time matter.
+    const isInnerGap = (at: number): boolean => [at - 1, at, at + 1].every((it) => Number.isNaN(kept[it]?.value));
+    this.readings = kept.length > 2 * readingsMax ? kept.filter((_, at) => !isInnerGap(at)) : kept;
   }
 
   /**

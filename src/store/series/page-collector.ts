@@ -10,6 +10,7 @@ import { type FieldValues, LayoutScanner } from "./layout-scanner.js";
 import { MessageView } from "./message-view.js";
 import {
   type Cause,
+  isNoValuePayload,
   type ReadingContext,
   type RepeatedTime,
   saysNoValue,
@@ -17,6 +18,7 @@ import {
 } from "./readings.js";
 import { numbersOf, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
 import { byTime } from "./sums.js";
+import { convert, latestUnits, type SeenUnit, unitOf } from "./units.js";
 
 /**
  * The number of bytes processed between checks of whether to yield. Reading the scheduler's clock takes as
@@ -53,7 +55,7 @@ class OpenPage {
   fromMs = Number.POSITIVE_INFINITY;
   toMs = 0;
   expiresAtMs = Number.POSITIVE_INFINITY;
-  readonly tally: Partial<Record<Cause, { count: number; position: number }>> = {};
+  readonly tally: Partial<Record<Cause, { count: number; position: number }>> & { units?: readonly SeenUnit[] } = {};
   readonly ambiguous: RepeatedTime[] = [];
 }
 
@@ -117,10 +119,19 @@ export class PageCollector {
     const expires = selection.hasExpired ? 0 : message.expiresAtMs;
     if (expires > nowMs) page.expiresAtMs = Math.min(page.expiresAtMs, expires);
     const isExpired = expires !== 0 && expires <= nowMs;
-    const value = isExpired ? "expired" : numberOrCause(fields, selection.conditions, hasTime);
+    const read = isExpired ? "expired" : numberOrCause(fields, selection.conditions, hasTime);
+    const unit = typeof read === "number" ? unitOf(fields[0]) : "";
+    const value = unit === "" ? read : this.#inSeriesUnit(Number(read), unit, ownMs ?? storedMs, position);
     if (this.#hasSeveral && typeof value === "number") this.#count(ownMs ?? storedMs, position, "repeated");
     const times = typeof written === "string" && ownMs !== null ? local.occurrencesOf(written, ownMs) : null;
-    const isGap = typeof value !== "number" && !isExpired && hasTime && this.#isGap(fields);
+    // A bare word cannot have the field with the device's time, so its time of storage serves instead.
+    const isGap =
+      typeof value !== "number" &&
+      !isExpired &&
+      selection.hasGaps === true &&
+      ((hasTime && (value === "otherUnits" || this.#isGap(fields))) ||
+        ((hasTime || written === null) &&
+          isNoValuePayload(message.payloadBytes, message.payloadStart, message.payloadEnd)));
     if (times === null) this.#place(ownMs ?? storedMs, position, value);
     else page.ambiguous.push({ ...times, storedMs, position, value, isGap });
     if (times === null && isGap) this.#append(ownMs ?? storedMs, position, Number.NaN);
@@ -137,13 +148,24 @@ export class PageCollector {
     return page;
   }
 
+  /** Notes a reading's unit, and returns its value in the unit of the time series. */
+  #inSeriesUnit(value: number, unit: string, timeMs: number, position: number): number | Cause {
+    const { selection, sinceMs, beforeMs } = this.#query;
+    const { tally } = this.#page;
+    tally.units = latestUnits(tally.units, [{ unit, timeMs: timeMs >= sinceMs && timeMs < beforeMs ? timeMs : -1 }]);
+    if (selection.unit === undefined || selection.unit === unit) return value;
+    const converted = convert(value, unit, selection.unit);
+    if (converted !== null) this.#count(timeMs, position, "converted");
+    return converted ?? "otherUnits";
+  }
+
   /**
-   * Returns whether a message ends a held value. A condition on the value itself, such as `power < 5000`,
+   * Returns whether a message's field says that there is no value. A condition on the value itself, such as `power < 5000`,
    * cannot be decided for such a message, and so does not exclude it.
    */
   #isGap(fields: FieldValues): boolean {
-    const { hasGaps, path, conditions } = this.#query.selection;
-    if (!hasGaps || !saysNoValue(fields[0])) return false;
+    const { path, conditions } = this.#query.selection;
+    if (!saysNoValue(fields[0])) return false;
     return conditions.every(
       (condition, nth) => meets(fields[1 + nth], condition) ?? isSamePath(condition.path, path),
     );

@@ -9,7 +9,7 @@ export const KINDS = ["reading", "counter", "state"] as const;
 export type SeriesKind = (typeof KINDS)[number];
 
 export type AggregatedPoint = Readonly<Record<"time" | "count" | "min" | "max" | "mean" | "last", number>> &
-  Readonly<Partial<Record<"sum" | "increase" | "integral", number>>>;
+  Readonly<Partial<Record<"sum" | "increase" | "integral", number>>> & { readonly estimated?: boolean };
 
 export interface Shape {
   readonly kind: SeriesKind;
@@ -46,8 +46,9 @@ export function* pointsOf(
   if (shape.kind === "state") return yield* statePoints(all, prior, grid, shape);
   for (const sums of all) {
     const { start: time, count, min, max, last } = sums;
-    const point = { time, count, min, max, mean: meanOf(sums.sum / count, min, max), last: last.value };
-    if (shape.kind === "counter") yield { ...point, increase: increaseOf(sums) };
+    const mean = count === 0 ? last.value : meanOf(sums.sum / count, min, max);
+    const point = { time, count, min, max, mean, last: last.value };
+    if (shape.kind === "counter") yield { ...point, increase: increaseOf(sums), ...(sums.estimate !== null && { estimated: true }) };
     else yield shape.hasSum ? { ...point, sum: unscaled(sums.sum) } : point;
   }
 }
@@ -84,8 +85,8 @@ function* statePoints(
 }
 
 /** Returns how much a counter, such as an energy meter, rose in one time bucket. */
-function increaseOf({ increase, magnitude }: Sums): number {
-  const gained = unscaled(increase);
+function increaseOf({ increase, estimate, magnitude }: Sums): number {
+  const gained = unscaled(increase + (estimate ?? 0));
   // Round off floating-point noise, so that 103.1 - 103 gives 0.1 and not 0.09999999999999432.
   return Number(gained.toFixed(Math.min(100, Math.max(0, DIGITS - Math.ceil(Math.log10(magnitude))))));
 }

@@ -2,12 +2,14 @@
 import { isNoValue } from "../../../common/no-value.js";
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import type { FieldValue } from "../../base/fields/field-value.js";
-import { type FieldLookup, textAt } from "../../base/fields/scanner.js";
+import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.js";
 import type { FieldCondition, FieldPath } from "../../base/fields/syntax.js";
+import { OPEN_OBJECT } from "../../base/fields/tokens.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { timePropertyIn, wholeTimePropertyIn } from "../../state-machine/message-properties.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 import type { LocalTime } from "./local-time.js";
+import { latestUnits, type SeenUnit } from "./units.js";
 
 /** The query options that determine which value and time are extracted from a message. */
 export interface ReadingSelection {
@@ -21,8 +23,10 @@ export interface ReadingSelection {
    */
   readonly time: FieldPath | "stored" | null;
   readonly hasExpired: boolean;
-  /** Whether a message that says that there is no value gives a reading too, as a state needs. See `isGap`. */
+  /** Whether a message that says that there is no value gives a reading too, as states and counters need. See `isGap`. */
   readonly hasGaps?: boolean;
+  /** The unit to which readings are converted. Without it, each keeps its number. */
+  readonly unit?: string;
 }
 
 /** Returns whether a field says that there is no value. An absent field or an empty payload says nothing. */
@@ -31,17 +35,27 @@ export function saysNoValue(field: FieldValue | undefined): boolean {
   return field.text !== null && isNoValue(field.text);
 }
 
-const CAUSES = ["expired", "unselected", "badTimes", "skipped", "repeated", "guessedTimes"] as const;
+const WHOLE_PAYLOAD: FieldPath = [];
+const wholePayloadScanner = new FieldScanner([WHOLE_PAYLOAD]);
+
+/** Returns whether a whole payload says that there is no value, which then holds for each of its fields. */
+export function isNoValuePayload(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  if (bytes[start] === OPEN_OBJECT) return false;
+  return saysNoValue(wholePayloadScanner.scan(bytes.subarray(start, end))(WHOLE_PAYLOAD));
+}
+
+const CAUSES = ["expired", "unselected", "badTimes", "skipped", "otherUnits", "repeated", "guessedTimes", "converted"] as const;
 export type Cause = (typeof CAUSES)[number];
 
 /**
  * Counts the messages that contributed no value to a time series, by reason, such as expiry or an invalid
  * timestamp. `position` is that of the newest message left out for that reason.
  *
- * Two entries count messages that did contribute a value. With `repeated`, a selector such as `[n=temp]`
- * matched more values than that one. With `guessedTimes`, its local time occurred twice.
+ * Three entries count messages that did contribute a value. With `repeated`, a selector such as `[n=temp]`
+ * matched more values than that one. With `guessedTimes`, its local time occurred twice. With `converted`,
+ * it had another unit. `units` are those of the readings, as `latestUnits` returns them.
  */
-export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>>;
+export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>> & { units?: readonly SeenUnit[] };
 
 export function addTo(tally: Tally, cause: Cause, count: number, position: number): void {
   const known = tally[cause];
@@ -54,6 +68,7 @@ export function addTally(tally: Tally, other: Tally): Tally {
     const some = other[cause];
     if (some !== undefined) addTo(tally, cause, some.count, some.position);
   }
+  if (other.units !== undefined) tally.units = latestUnits(tally.units, other.units);
   return tally;
 }
 

@@ -21,7 +21,7 @@ import { gapRun, type RunStatistics, SCALE, type SeriesReading } from "./sums.js
  * The version of the format, which is part of each checksum, so that files of other versions are rebuilt.
  * Raise it also if a message would be read as another value or time, or if a statistic changes its meaning.
  */
-export const SUMMARY_VERSION = 4;
+export const SUMMARY_VERSION = 5;
 const HEADER_BYTES = 24;
 const NAME = /^(\d+)-(\d+)-(\d+)(?:-(\d+)-(\d+))?\.summary\.tmp$/;
 /** The significant digits that are stored of a fractional sum. The rest is noise that would not compress. */
@@ -29,7 +29,9 @@ const DIGITS = 14;
 /** The significant digits that are stored of the sum of a counter's falls, which only a warning shows. */
 const FALLEN_DIGITS = 10;
 /** The columns of a field's table at which the four numbers of `gapBefore` and of `gapAfter` begin. */
-const GAP_COLUMNS = { gapBefore: 17, gapAfter: 21 } as const;
+const GAP_COLUMNS = { gapBefore: 19, gapAfter: 23 } as const;
+/** The column from which a field's table has the character codes of its unit. */
+const UNIT_COLUMN = 27;
 const PAGES = "null\npages";
 
 /** The earliest and the latest time of some messages. */
@@ -60,6 +62,8 @@ export interface PageFacts extends PositionRange {
   readonly expiresAtMs: number;
   /** Whether any message has a `jangada-time` property. */
   readonly hasOwnTime: boolean;
+  /** Whether the whole payload of any message says that there is no value. */
+  readonly hasNoValuePayload: boolean;
 }
 
 export interface PageTimes extends TimeSpan {
@@ -79,6 +83,8 @@ export interface FieldSummary extends OuterGaps {
   readonly run: RunStatistics | null;
   /** The position of the newest message without a number in the field. Meaningless if all have one. */
   readonly skippedPosition: number;
+  /** The unit of all values, or "" if none has one. A page with several units has no summary. */
+  readonly unit: string;
 }
 
 /**
@@ -132,7 +138,7 @@ export class PartWriter {
   #timestampMs = 0;
 
   /** Starts the next page, which must begin where the previous one ends. */
-  page({ after, through, messages, timestampMs, expiresAtMs, hasOwnTime }: PageFacts): void {
+  page({ after, through, messages, timestampMs, expiresAtMs, hasOwnTime, hasNoValuePayload }: PageFacts): void {
     this.#tables.nextRow();
     const lifetimeMs = expiresAtMs === 0 ? Number.NaN : expiresAtMs - timestampMs;
     this.#tables.set(PAGES, [
@@ -141,6 +147,7 @@ export class PartWriter {
       timestampMs - this.#timestampMs,
       lifetimeMs,
       Number(hasOwnTime),
+      Number(hasNoValuePayload),
     ]);
     this.#timestampMs = timestampMs;
   }
@@ -160,13 +167,14 @@ export class PartWriter {
       // JSON cannot store a sum that has overflowed, so such a page is left to be read.
       if (!row.every(Number.isFinite)) return;
       row.push(run.lastChange, Number(run.fallen.toPrecision(FALLEN_DIGITS)), run.changeBound);
-      row.push(last.timeMs - first.timeMs - run.heldMs);
+      row.push(last.timeMs - first.timeMs - run.heldMs, Number(run.startsSlowly), Number(run.endsSlowly));
     }
     for (const side of ["gapBefore", "gapAfter"] as const)
       for (const [at, { timeMs, position }] of endsOf(summary[side]).entries()) {
         row[GAP_COLUMNS[side] + 2 * at] = timeMs - times.fromMs;
         row[GAP_COLUMNS[side] + 2 * at + 1] = position - page.after;
       }
+    for (let at = 0; at < summary.unit.length; at += 1) row[UNIT_COLUMN + at] = summary.unit.charCodeAt(at);
     this.#tables.set(table, row);
   }
 
@@ -251,6 +259,7 @@ export class PartReader {
         timestampMs,
         expiresAtMs,
         hasOwnTime,
+        hasNoValuePayload: cell(columns, 5, row) === 1,
       });
       after = through;
     }
@@ -274,7 +283,7 @@ export class PartReader {
     const mayHaveGaps = count < page.messages;
     const gapBefore = mayHaveGaps ? gapAt(columns, GAP_COLUMNS.gapBefore, page, times) : undefined;
     const gapAfter = mayHaveGaps ? gapAt(columns, GAP_COLUMNS.gapAfter, page, times) : undefined;
-    if (count === 0) return { run: null, skippedPosition, gapBefore, gapAfter };
+    if (count === 0) return { run: null, skippedPosition, unit: "", gapBefore, gapAfter };
     const first = {
       timeMs: times.fromMs + cell(columns, 7, row),
       position: page.after + cell(columns, 8, row),
@@ -298,7 +307,12 @@ export class PartReader {
       lastChange: cell(columns, 13, row),
       fallen: cell(columns, 14, row),
       changeBound: cell(columns, 15, row),
+      startsSlowly: cell(columns, 17, row) === 1,
+      endsSlowly: cell(columns, 18, row) === 1,
     };
-    return { run, skippedPosition, gapBefore, gapAfter };
+    let unit = "";
+    while (cell(columns, UNIT_COLUMN + unit.length, row) > 0)
+      unit += String.fromCharCode(cell(columns, UNIT_COLUMN + unit.length, row));
+    return { run, skippedPosition, unit, gapBefore, gapAfter };
   }
 }

@@ -35,6 +35,7 @@ interface Tables {
   readonly conditions: readonly (readonly [table: string, condition: FieldCondition])[];
   /** The field whose gaps the query needs, if any. */
   readonly gapsOf: ReadingSelection["path"] | null;
+  readonly unit: ReadingSelection["unit"];
 }
 
 type Contribution = Pick<SummarizedPage, "run" | "tally" | keyof OuterGaps>;
@@ -85,13 +86,14 @@ export async function* summarizedPages(
   }
 }
 
-function tablesOf(time: TimeSource, { path, conditions, hasGaps }: ReadingSelection): Tables {
+function tablesOf(time: TimeSource, { path, conditions, hasGaps, unit }: ReadingSelection): Tables {
   return {
     time,
     times: tableName(time),
     field: tableName(time, path),
     conditions: conditions.map((condition) => [tableName(time, condition.path), condition]),
     gapsOf: hasGaps ? path : null,
+    unit,
   };
 }
 
@@ -125,6 +127,8 @@ function zoneShiftOf({ fromMs, toMs }: TimeSpan, { local }: LineContext): number
 }
 
 function contributionOf(part: PartReader, page: StoredPage, tables: Tables, times: TimeSpan): Contribution {
+  // No condition excludes a whole payload that says that there is no value.
+  if (page.hasNoValuePayload && tables.gapsOf !== null && tables.conditions.length > 0) return UNKNOWN;
   let isDecided = true;
   for (const [table, condition] of tables.conditions) {
     const run = part.field(table, page, times)?.run;
@@ -140,10 +144,14 @@ function contributionOf(part: PartReader, page: StoredPage, tables: Tables, time
   }
   const field = isDecided ? part.field(tables.field, page, times) : undefined;
   if (field === undefined) return UNKNOWN;
-  const count = page.messages - (field.run?.count ?? 0);
+  const { run, unit } = field;
+  if (unit !== "" && unit !== (tables.unit ?? unit)) return UNKNOWN;
+  const count = page.messages - (run?.count ?? 0);
+  const tally: Tally = count === 0 ? {} : { skipped: { count, position: field.skippedPosition } };
+  if (run !== null && unit !== "") tally.units = [{ unit, timeMs: run.last.timeMs }];
   return {
-    run: field.run,
-    tally: count === 0 ? {} : { skipped: { count, position: field.skippedPosition } },
+    run,
+    tally,
     gapBefore: tables.gapsOf === null ? undefined : field.gapBefore,
     gapAfter: tables.gapsOf === null ? undefined : field.gapAfter,
   };

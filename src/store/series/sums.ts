@@ -3,14 +3,15 @@
  * Partial aggregates can be merged, so those of older messages can be stored. This module does no I/O.
  */
 import { firstIndex } from "../../../common/search.js";
-import { type ChangeStatistics, changesOf } from "./counter-changes.js";
+import { type ChangeStatistics, changesOf, NO_CHANGES } from "./counter-changes.js";
+import type { Increase } from "./counter-timing.js";
 import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.js";
 import type { LocalTime } from "./local-time.js";
 
 export interface SeriesReading {
   readonly timeMs: number;
   readonly position: number;
-  /** NaN if the message says that there is no value. Only a series of kind "state" has such readings. */
+  /** NaN if the message says that there is no value. Only a state and a counter have such readings. */
   readonly value: number;
 }
 
@@ -58,6 +59,8 @@ export interface Sums extends Totals, Durations {
   endedMs: number;
   /** How much a counter rose, multiplied by `SCALE`. */
   increase: number;
+  /** The bucket's shares of increases that reach beyond it, multiplied by `SCALE`, or `null` if there are none. */
+  estimate: number | null;
   /** The largest absolute value from which `increase` was computed, which determines its precision. */
   magnitude: number;
 }
@@ -79,9 +82,7 @@ export function gapRun(first: SeriesReading, last: SeriesReading): RunStatistics
     area: 0,
     heldMs: 0,
     gapMs: 0,
-    lastChange: 0,
-    fallen: 0,
-    changeBound: 0,
+    ...NO_CHANGES,
   };
 }
 
@@ -124,6 +125,7 @@ function statisticsOf(
   holdMs: number,
 ): RunStatistics {
   const values: number[] = [];
+  const silencesMs: number[] = [];
   let last = first;
   let min = first.value;
   let max = first.value;
@@ -137,6 +139,7 @@ function statisticsOf(
       area += last.value * SCALE * Math.min(holdMs, intervalMs);
       heldMs += Math.min(holdMs, intervalMs);
       gapMs = Math.max(gapMs, intervalMs);
+      if (reading !== first) silencesMs.push(intervalMs);
     }
     last = reading;
     if (isGap(reading)) continue;
@@ -145,7 +148,7 @@ function statisticsOf(
     max = Math.max(max, reading.value);
     sum += reading.value * SCALE;
   }
-  const { lastChange, fallen, changeBound } = changesOf(values);
+  const { lastChange, fallen, changeBound, startsSlowly, endsSlowly } = changesOf(values, silencesMs);
   return {
     count: values.length,
     min,
@@ -159,12 +162,14 @@ function statisticsOf(
     lastChange,
     fallen,
     changeBound,
+    startsSlowly,
+    endsSlowly,
   };
 }
 
 function sumsOf(start: number, { count, min, max, first, last, sum }: Totals): Sums {
   const endedMs = Number.POSITIVE_INFINITY;
-  return { start, count, min, max, first, last, sum, area: 0, heldMs: 0, endedMs, increase: 0, magnitude: 0 };
+  return { start, count, min, max, first, last, sum, area: 0, heldMs: 0, endedMs, increase: 0, estimate: null, magnitude: 0 };
 }
 
 function join(sums: Totals, other: Totals): void {
@@ -184,8 +189,6 @@ export interface StepsOptions {
   readonly step: SeriesStep | null;
   readonly leastStepMs: number;
   readonly local: LocalTime;
-  /** How long after its boundary each bucket begins. The default is 0. See closed-end.ts. */
-  readonly delayMs?: number;
   readonly holdMs: number;
   /**
    * The end of the time series query's period. It is used to suggest a wide enough time bucket in the "too
@@ -205,7 +208,7 @@ export class Steps {
 
   constructor(options: StepsOptions) {
     this.#options = options;
-    this.grid = new Grid(options.step ?? { ms: options.leastStepMs }, options.local, options.delayMs);
+    this.grid = new Grid(options.step ?? { ms: options.leastStepMs }, options.local);
   }
 
   /**
@@ -221,7 +224,7 @@ export class Steps {
     if (ms <= this.grid.step.ms) return;
     const finer = this.inOrder();
     this.#byStart.clear();
-    this.grid = new Grid({ ms }, this.#options.local, this.#options.delayMs);
+    this.grid = new Grid({ ms }, this.#options.local);
     this.#bucket = { start: 0, end: 0 };
     this.add(finer);
   }
@@ -257,6 +260,33 @@ export class Steps {
       else join(known, totals);
     }
     if (this.#byStart.size > POINTS_MAX) this.assertFew();
+  }
+
+  /**
+   * Divides the part of a counter's increase that lies from `sinceMs` up to `beforeMs` among its time buckets.
+   * Throws `invalid_request` as soon as the series has too many points.
+   */
+  addIncrease({ fromMs, toMs, from, to, previous }: Increase, sinceMs: number, beforeMs: number): void {
+    const amount = to * SCALE - from * SCALE;
+    const endMs = Math.min(toMs, beforeMs);
+    for (let timeMs = Math.max(fromMs, sinceMs); timeMs < endMs;) {
+      const sums = this.at(timeMs) ?? this.#addEmpty(timeMs, previous);
+      const untilMs = Math.min(endMs, this.endOf(timeMs));
+      const share = (untilMs - timeMs) / (toMs - fromMs);
+      if (share === 1) sums.increase += amount;
+      else sums.estimate = (sums.estimate ?? 0) + share * amount;
+      sums.magnitude = Math.max(sums.magnitude, Math.abs(from), Math.abs(to));
+      timeMs = untilMs;
+    }
+  }
+
+  /** Adds a time bucket without readings, during which a counter was last known to be at `value`. */
+  #addEmpty(timeMs: number, value: number): Sums {
+    const { start } = this.#bucketAt(timeMs);
+    const last = { timeMs, position: 0, value };
+    const sums = sumsOf(start, { count: 0, min: value, max: value, first: last, last, sum: 0 });
+    if (this.#byStart.set(start, sums).size > POINTS_MAX) this.assertFew();
+    return sums;
   }
 
   assertFew(): void {

@@ -9,7 +9,7 @@ import type { StoredMessage } from "../../state-machine/message.js";
 import { type BlockList, listedMessages } from "../messages/reading/series-scan.js";
 import type { StorePorts } from "../messages/segments/segment-catalog.js";
 import { jsonOf } from "../series/notices.js";
-import { ownTimeOf, saysNoValue } from "../series/readings.js";
+import { isNoValuePayload, ownTimeOf, saysNoValue } from "../series/readings.js";
 import {
   type FieldSummary,
   joinSpans,
@@ -22,6 +22,7 @@ import {
   tableName,
 } from "../series/summary-format.js";
 import { byTime, runsOf, type SeriesReading } from "../series/sums.js";
+import { unitOf } from "../series/units.js";
 import { pageLength } from "./page-length.js";
 
 export interface SummaryJob {
@@ -72,6 +73,8 @@ interface TimeColumn {
 interface FieldColumn {
   readonly path: FieldPath;
   readonly values: (number | null)[];
+  /** The unit of each number, or `null` for a message without one. */
+  readonly units: (string | null)[];
 }
 
 const FIELDS_MAX = 64;
@@ -159,6 +162,8 @@ class PartBuilder {
   /** The time of each message that awaits a page, from which the page boundaries are chosen. */
   readonly times: number[] = [];
   readonly #messages: StoredMessage[] = [];
+  /** Whether each message's whole payload says that there is no value. */
+  readonly #areNoValue: boolean[] = [];
   readonly #fields: readonly FieldColumn[];
   /**
    * The kinds of timestamp for which statistics are computed: `jangada-time`, a payload field, or the time of
@@ -170,7 +175,7 @@ class PartBuilder {
   constructor({ fields, time }: Layout, after: number, isImported: boolean) {
     const timeFields = time === undefined ? [] : [time];
     this.through = after;
-    this.#fields = fields.map((path) => ({ path, values: [] }));
+    this.#fields = fields.map((path) => ({ path, values: [], units: [] }));
     const sources: TimeSource[] = isImported ? [null] : [null, ...timeFields, "stored"];
     this.#sources = sources.map((source) => ({
       source,
@@ -193,10 +198,14 @@ class PartBuilder {
       stamps.push(stamp);
       if (timeMs < 0 && stamp !== null && stamp.ms >= 0) timeMs = stamp.ms;
     }
-    for (const { path, values } of this.#fields) {
+    const hasNoValue = isNoValuePayload(message.payload);
+    for (const { path, values, units } of this.#fields) {
       const field = fields(path);
-      values.push(field?.number ?? (saysNoValue(field) ? Number.NaN : null));
+      const number = field?.number ?? null;
+      values.push(number ?? (hasNoValue || saysNoValue(field) ? Number.NaN : null));
+      units.push(number === null ? null : unitOf(field));
     }
+    this.#areNoValue.push(hasNoValue);
     this.times.push(Math.max(0, timeMs));
     this.#messages.push(message);
   }
@@ -206,6 +215,7 @@ class PartBuilder {
     this.times.splice(0, length);
     const messages = this.#messages.splice(0, length);
     const byField = this.#fields.map(({ values }) => values.splice(0, length));
+    const units = this.#fields.map((field) => commonUnitOf(field.units.splice(0, length)));
     const bySource = this.#sources.map(({ stamps }) => stamps.splice(0, length));
     const expiries = messages.filter((it) => it.expiresAtMs !== 0).map((it) => it.expiresAtMs);
     const page: PageFacts = {
@@ -215,6 +225,7 @@ class PartBuilder {
       timestampMs: messages[0]?.timestampMs ?? 0,
       expiresAtMs: expiries.length === 0 ? 0 : Math.min(...expiries),
       hasOwnTime: bySource[0]?.some((stamp) => stamp !== null) ?? false,
+      hasNoValuePayload: this.#areNoValue.splice(0, length).includes(true),
     };
     this.through = page.through;
     this.writer.page(page);
@@ -224,10 +235,19 @@ class PartBuilder {
       if (source === null) this.ownTimes = joinSpans(this.ownTimes, span?.isLocal ? null : span);
       if (span === null) continue;
       this.writer.times(timesTable, span);
-      for (const [field, table] of fieldTables.entries())
-        this.writer.field(table, page, span, summarizeField(messages, stamps, byField[field] ?? []));
+      for (const [field, table] of fieldTables.entries()) {
+        const unit = units[field] ?? null;
+        if (unit !== null)
+          this.writer.field(table, page, span, summarizeField(messages, stamps, byField[field] ?? [], unit));
+      }
     }
   }
+}
+
+/** Returns the unit that all numbers of a page have, or `null` if they differ. */
+function commonUnitOf(units: readonly (string | null)[]): string | null {
+  const first = units.find((unit) => unit !== null) ?? "";
+  return units.every((unit) => unit === null || unit === first) ? first : null;
 }
 
 function stampIn(message: StoredMessage, source: TimeSource, fields: FieldLookup): Stamp | null {
@@ -257,6 +277,7 @@ function summarizeField(
   messages: readonly StoredMessage[],
   stamps: readonly (Stamp | null)[],
   values: readonly (number | null)[],
+  unit: string,
 ): FieldSummary {
   const readings: SeriesReading[] = [];
   let skippedPosition = messages.at(-1)?.position ?? 0;
@@ -273,5 +294,5 @@ function summarizeField(
   }
   const runs = runsOf(isSorted ? readings : readings.sort(byTime));
   const gapBefore = runs[0]?.count === 0 ? runs.shift() : undefined;
-  return { gapBefore, run: runs[0] ?? null, gapAfter: runs[1], skippedPosition };
+  return { gapBefore, run: runs[0] ?? null, gapAfter: runs[1], skippedPosition, unit };
 }

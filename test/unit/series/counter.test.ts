@@ -16,11 +16,11 @@ const times = (count: number, value: number): number[] => Array(count).fill(valu
 
 function count(values: readonly number[], everyMs = MINUTE_MS, range: CounterPlan = ALL_TIME) {
   let total = 0;
-  const counter = new Counter(range, (_, from, to) => {
-    total += to - from;
+  const counter = new Counter(range, ({ fromMs, toMs, from, to }) => {
+    const withinMs = Math.min(toMs, range.beforeMs) - Math.max(fromMs, range.sinceMs);
+    if (withinMs > 0) total += (to - from) * (withinMs / (toMs - fromMs));
   });
   for (const [at, value] of values.entries()) {
-    if (at * everyMs >= range.beforeMs && !counter.isWaiting) break;
     if (!Number.isNaN(value)) counter.add(at * everyMs, value);
   }
   const found = counter.finish();
@@ -191,12 +191,14 @@ it("a counter agrees with a model of the manual's rules, from single readings an
   type Readings = readonly { timeMs: number; value: number }[];
   const run = (readings: Readings, given: CounterOptions, size: number) => {
     let total = 0;
-    const counter = new Counter({ ...ALL_TIME, ...given }, (_, from, to) => {
+    const counter = new Counter({ ...ALL_TIME, ...given }, ({ from, to }) => {
       total += to - from;
     });
     for (let at = 0; at < readings.length; at += size) {
       const page = readings.slice(at, at + size);
-      const summary = { first: page[0]!, last: page.at(-1)!, ...changesOf(page.map(({ value }) => value)) };
+      const silencesMs = page.slice(1).map(({ timeMs }, nth) => timeMs - page[nth]!.timeMs);
+      const changes = changesOf(page.map(({ value }) => value), silencesMs);
+      const summary = { count: page.length, first: page[0]!, last: page.at(-1)!, ...changes };
       if (size > 1 && counter.skip(summary)) seen.skipped += 1;
       else for (const { timeMs, value } of page) counter.add(timeMs, value);
     }

@@ -5,7 +5,7 @@ import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/mess
 import { type CalendarView, dateIn } from "../../../src/state-machine/stream/calendar.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import type { SeriesCache } from "../../../src/store/series/cache.js";
-import { type LinePlan, LineReader } from "../../../src/store/series/line.js";
+import { type LinePlan, readSeries } from "../../../src/store/series/line.js";
 import { LocalTime } from "../../../src/store/series/local-time.js";
 import type { Expiry, LineSource } from "../../../src/store/series/source.js";
 import type { OrderLimits } from "../../../src/store/series/time-order.js";
@@ -107,7 +107,7 @@ export class House {
     const { nowMs, expiryOf, cache } = this;
     const around = { local: plan.local, dates: this, nowMs, expiryOf, cache, scheduler: systemScheduler };
     this.reads = { messages: 0, scanned: 0, files: 0 };
-    return new LineReader(sources, plan, around, limits).read();
+    return readSeries(sources, plan, around, limits);
   }
 
   #numberOf(store: object): number {

@@ -26,7 +26,7 @@ const DOUBTFUL: Partial<Record<MeterName, readonly [CounterOptions, number]>> = 
 
 function countWith({ readings, total }: SimulatedMeter, options: CounterOptions) {
   let counted = 0;
-  const counter = new Counter({ sinceMs: 0, beforeMs: Infinity, ...options }, (_, from, to) => {
+  const counter = new Counter({ sinceMs: 0, beforeMs: Infinity, ...options }, ({ from, to }) => {
     counted += to - from;
   });
   for (const { timeMs, value } of readings) counter.add(timeMs, value);

@@ -63,6 +63,35 @@ it("a state needs no more messages for a sensor that often has no value, and cou
   );
 });
 
+it.each<[string, (nth: number) => string]>([
+  ["says that it has no value at night", (nth) => (nth % 48 < 14 ? "unavailable" : `{"v":${5_000 + nth}}`)],
+  ["writes its unit", (nth) => `{"v":"${5_000 + nth} m³"}`],
+])("a counter that %s needs few messages", async (_, payloadOf) => {
+  const house = await houseWith((nth) => ({ payload: payloadOf(nth) }));
+  expect(await messagesRead(house, { kind: "counter" })).toBeLessThan(COUNT / 6);
+});
+
+it.each(KINDS)("summaries do not change a %s series whose unit changes", async (kind) => {
+  const textOf = (nth: number) =>
+    nth === 400 ? "3 °C" : nth < 200 ? `${5_000_000 + 1_000 * nth} Wh` : `${5_000 + nth} kWh`;
+  const house = await houseWith((nth) => ({ payload: `{"v":"${textOf(nth)}"}` }));
+  for (const sinceMs of [timeOf(200), 0]) await messagesRead(house, { kind, sinceMs });
+  const { points, unit, tally } = await house.read({ kind, step: { ms: 1_000 * DAY_MS } });
+  expect([unit, tally.converted?.count, tally.otherUnits?.count]).toEqual(["kWh", 200, 1]);
+  expect(points).toMatchObject([{ min: 5_000, max: 5_599 }]);
+});
+
+it("a counter finds its last value behind any number of readings without one", async () => {
+  const house = new House();
+  for (let nth = 0; nth <= 25_000; nth += 1) {
+    house.stream.timeMs = START_MS + 1_000 * nth;
+    house.stream.message(house.live, nth % 25_000 === 0 ? meter(nth / 1_000) : { payload: "unavailable" });
+  }
+  await (await house.home.start()).write(house.stream.all);
+  const { points } = await house.read({ ...DAILY, kind: "counter", sinceMs: START_MS + 24_000_000 });
+  expect(points).toMatchObject([{ increase: 1, estimated: true }]);
+});
+
 it("summaries are built for messages that were stored and compressed without them", async () => {
   const house = await houseWith(meter, { summarizes: false });
   await (await house.home.pack()).start();

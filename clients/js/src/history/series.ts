@@ -17,7 +17,8 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
   /**
    * How to interpret the topic's numbers:
    * - `reading`: a measurement, such as a temperature.
-   * - `counter`: a running total, such as an energy meter. Each point reports the `increase` in its interval.
+   * - `counter`: a running total, such as an energy meter. Each point reports the `increase` in its interval,
+   *   and whether that is `estimated`.
    * - `state`: a value that holds until the next message, such as on/off. Each point reports its `integral`
    *   over time.
    */
@@ -39,8 +40,8 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
    */
   readonly hold?: string | undefined;
   /**
-   * With `kind: "counter"`, the boundary that each step includes. With `"end"`, a reading at midnight counts
-   * for the day before. The default is `"start"`, which a 1.0.0 node always uses.
+   * Has no effect. A counter's reading at midnight always completes the day before, for which nodes up to
+   * 1.3.0 need `"end"`.
    */
   readonly closed?: "start" | "end" | undefined;
   /**

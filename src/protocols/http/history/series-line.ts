@@ -8,8 +8,7 @@ import type { FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { TopicView } from "../../../replica/broker.js";
 import type { CachingContext } from "../../../store/series/cache.js";
-import { readClosedAtEnd } from "../../../store/series/closed-end.js";
-import { LineReader } from "../../../store/series/line.js";
+import { readSeries } from "../../../store/series/line.js";
 import type { LineSource } from "../../../store/series/source.js";
 import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
 import { type RangeEnd, resolveRangeEnd } from "./before.js";
@@ -72,7 +71,7 @@ export async function readLine(
   const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
   const isStored = selection.time === "stored";
   // If the time series uses timestamps supplied by devices, also read the messages stored after `?before=`. A
-  // device may upload a measurement long after taking it. A counter needs them to recognize a glitch.
+  // device may upload a measurement long after taking it. A counter needs them for its last increase.
   const readsOn = isByTime && Number.isFinite(beforeMs) && (!isStored || asked.kind === "counter");
   const live = await lineSourceOf(call, topic, source, {
     after,
@@ -103,9 +102,7 @@ export async function readLine(
     scheduler: systemScheduler,
     owner: { user },
   };
-  const found = asked.includesEnd
-    ? await readClosedAtEnd(sources, plan, around)
-    : await new LineReader(sources, plan, around).read();
+  const found = await readSeries(sources, plan, around);
   let keptSince: number | undefined;
   if (broker.messages.trimmedThrough(filters, 0, 0) > 0) {
     const [oldest] = (await inTurn(() => broker.messages.history(topic, 0, 1, source.head, true))).messages;

@@ -78,7 +78,7 @@ export const seriesQuery = {
     .enum(["start", "end"])
     .optional()
     .describe(
-      "With `kind=counter`, the boundary that each step and the range include. With `end`, a reading at midnight counts for the day before. Defaults to `start`.",
+      "Has no effect. A counter's reading at midnight always completes the day before, for which nodes up to 1.3.0 need `end`.",
     ),
   meter: z
     .enum(METERS)
@@ -110,8 +110,6 @@ export interface SeriesRequestOptions extends CounterOptions {
    */
   readonly isNew: boolean;
   readonly hasSum: boolean;
-  /** Whether a reading on the boundary between two steps belongs to the earlier one. */
-  readonly includesEnd: boolean;
   readonly holdMs: number;
   readonly step: SeriesStep | null;
   readonly local: LocalTime;
@@ -123,8 +121,7 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
   const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
   const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
   if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
-  const includesEnd = query.closed === "end";
-  if (includesEnd && kind !== "counter") throw invalid("?closed=end is for a counter: add kind=counter");
+  if (query.closed === "end" && kind !== "counter") throw invalid("?closed=end is for a counter: add kind=counter");
   for (const name of ["meter", "maxIncrease"] as const)
     if (query[name] !== undefined && kind !== "counter")
       throw invalid(`?${name}= is for a counter: add kind=counter`);
@@ -138,7 +135,7 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
       : readDuration(hold, {}, (warning) => warn(`?hold= ${warning}`));
   if (!holdMs) throw invalid("?hold= is a duration with a unit, such as 10m or 1h");
   return {
-    ...{ kind, holdMs, includesEnd, hasSum: sum },
+    ...{ kind, holdMs, hasSum: sum },
     meter: query.meter,
     maxIncrease: query.maxIncrease,
     isNew: [query.kind, zone, time, query.where, query.sum, query.expired].some((it) => it !== undefined),

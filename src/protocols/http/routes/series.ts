@@ -54,12 +54,12 @@ const SKIPPED_HEADER = "Jangada-Skipped";
 const LINES_MAX = 1_000;
 
 const skippedSchema = countSchema.describe(
-  "The number of messages in the range that have no numeric value in the field.",
+  "The number of messages in the range that have no numeric value in the field, or one in a unit that cannot be converted.",
 );
 const pointSchema = z
   .object({
     time: timestamp.describe("The start of the step, in milliseconds since 1970."),
-    count: countSchema.describe("The number of readings in the step. It can be 0 only with `kind=state`."),
+    count: countSchema.describe("The number of readings in the step. It can be 0 only with `kind=state` or `kind=counter`."),
     min: z.number(),
     max: z.number(),
     mean: z.number().describe("The mean value. With `kind=state`, it is weighted by time."),
@@ -68,7 +68,11 @@ const pointSchema = z
     increase: z
       .number()
       .optional()
-      .describe("The increase since the last reading before the step. Present only with `kind=counter`."),
+      .describe("What the counter has counted during the step. Present only with `kind=counter`."),
+    estimated: z
+      .boolean()
+      .optional()
+      .describe("True if `increase` includes a share of an increase that was spread evenly between two readings."),
     integral: z
       .number()
       .optional()
@@ -91,6 +95,7 @@ const counterEventsSchema = z
   .meta({ id: "CounterEvents" });
 const lineFields = {
   points: z.array(pointSchema).describe("The data points, oldest first."),
+  unit: z.string().optional().describe("The unit of the points. Present only if the readings have one, as in `950 W`."),
   skipped: skippedSchema,
   hint: z
     .string()

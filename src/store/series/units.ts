@@ -1,0 +1,39 @@
+/** Reads the units of readings such as `950 W`, so that a time series never mixes them. The functions are pure. */
+import type { FieldValue } from "../../base/fields/field-value.js";
+
+/** A unit, and the time of its latest reading in the queried period. That is -1 if it occurs only outside. */
+export interface SeenUnit {
+  readonly unit: string;
+  readonly timeMs: number;
+}
+
+/** Matches what follows the digits of a text that has been read as a number. */
+const UNIT = /\d[.,]* ?([^\d\s.,"]+)[\s"]*$/;
+const MULTIPLE = /^([mhkMG]?)(Wh?|V|A|Hz|Pa)$/;
+const EXPONENTS: Readonly<Record<string, number>> = { m: -3, "": 0, h: 2, k: 3, M: 6, G: 9 };
+
+/** Returns the unit of a field that has a number, or "" if it has none. */
+export function unitOf(field: FieldValue | undefined): string {
+  return field === undefined || field.isPlainNumber ? "" : (UNIT.exec(field.text ?? "")?.[1] ?? "");
+}
+
+/** Converts a value from one unit to another. Returns `null` unless they are multiples of the same unit. */
+export function convert(value: number, from: string, to: string): number | null {
+  const [, fromPrefix = "", fromBase] = MULTIPLE.exec(from) ?? [];
+  const [, toPrefix = "", toBase] = MULTIPLE.exec(to) ?? [];
+  if (fromBase === undefined || fromBase !== toBase) return null;
+  const factor = 10 ** ((EXPONENTS[fromPrefix] ?? 0) - (EXPONENTS[toPrefix] ?? 0));
+  // Rounding removes the floating-point error of the multiplication.
+  const converted = Number((value * factor).toPrecision(15));
+  return Number.isFinite(converted) ? converted : null;
+}
+
+/**
+ * Returns the two units with the latest readings, the latest first. That is enough to tell a series' unit and
+ * whether it has others, however many a topic has.
+ */
+export function latestUnits(one: readonly SeenUnit[] = [], other: readonly SeenUnit[] = []): SeenUnit[] {
+  const all = [...one, ...other].sort((a, b) => b.timeMs - a.timeMs || (a.unit < b.unit ? -1 : 1));
+  const [latest] = all;
+  return [latest, all.find(({ unit }) => unit !== latest?.unit)].filter((it) => it !== undefined);
+}
