@@ -8,11 +8,11 @@ import { DESK, PATIENCE, PLOT_SPY } from "./support.js";
 const DAY_MS = 86_400_000;
 const start = adminPages({ timezoneId: "America/Sao_Paulo", locale: "en-GB" });
 
-/** Opens a node with 400 daily readings of a meter that counts 2,500 Wh a day, from 1 January 2023 at 22:00. */
+/** Opens a node with 400 daily readings of a meter that counts 2,500 Wh a day, from midnight on 1 January 2023. */
 async function meterPage(): Promise<AdminPage> {
   const ui = await start();
   const readings = Array.from({ length: 400 }, (_, day) => ({
-    time: Date.parse("2023-01-01T22:00-03:00") + day * DAY_MS,
+    time: Date.parse("2023-01-01T00:00-03:00") + day * DAY_MS,
     value: { energy_Wh: 1_000_000 + 2_500 * day },
   }));
   await new Jangada(ui.node.url).imports.add("meter", readings);
@@ -24,7 +24,7 @@ const barsOf = ({ page }: AdminPage): Promise<number[]> =>
   page.evaluate("globalThis.plot?.data[1].filter((value) => value > 0)");
 const textsOf = ({ page }: AdminPage, selector: string) =>
   expect.poll(() => page.locator(selector).allTextContents(), PATIENCE);
-const MONTHLY_KWH = [30, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 31, 4].map((days) => 2.5 * days);
+const MONTHLY_KWH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 31, 3].map((days) => 2.5 * days);
 
 it.each([390, 1280])(
   "at %i px, a user pins monthly kWh from readings in Wh, and renames the pin",
@@ -38,7 +38,7 @@ it.each([390, 1280])(
     await page.getByLabel("Bars").selectOption("by month");
     await page.getByLabel("Conversion").selectOption("Wh to kWh");
     await expect.poll(() => barsOf(ui), PATIENCE).toEqual(MONTHLY_KWH);
-    await ui.shows("figcaption", "10 kWh in February 2024");
+    await ui.shows("figcaption", "7.5 kWh in February 2024");
     await ui.shows("figcaption", "997.5 kWh counted, in bars of 1 month since 1 Jan 2023");
     expect(await page.evaluate("Math.max(...plot.axes[1]._values)")).toBeLessThan(100);
     await ui.tap(/^Pin /);
@@ -47,7 +47,7 @@ it.each([390, 1280])(
     await ui.fill({ Title: "<b>Electricity</b>" });
     await ui.tap("Save");
     await textsOf(ui, ".tile h3 a").toEqual(["<b>Electricity</b>"]);
-    await ui.shows(".tile figcaption", "10 kWh in February 2024");
+    await ui.shows(".tile figcaption", "7.5 kWh in February 2024");
     await ui.shows(".tile h3", "energy_Wh · shown in kWh");
     const [download] = await Promise.all([page.waitForEvent("download"), ui.tap(/^Download CSV/)]);
     const rows = (await readFile(await download.path(), "utf8")).trim().split("\r\n");
@@ -62,7 +62,7 @@ it.each([390, 1280])(
     await ui.judge("monthly-edit");
     await ui.tap("Cancel");
     await page.locator(".tile h3 a").tap();
-    await ui.shows(".topic-page figcaption", "10 kWh in February 2024");
+    await ui.shows(".topic-page figcaption", "7.5 kWh in February 2024");
     await page.getByRole("button", { name: /^Unpin / }).waitFor();
     await ui.judge("monthly-page");
   },
@@ -88,7 +88,7 @@ it("a chart is set up, pinned and edited with the keyboard alone, and the pin ke
     await tabTo(name);
     for (let count = 0; count < presses; count += 1) await keyboard.press("ArrowDown");
   }
-  await expect.poll(() => barsOf(ui), PATIENCE).toEqual([910, 87.5]);
+  await expect.poll(() => barsOf(ui), PATIENCE).toEqual([912.5, 85]);
   await tabTo("Pin meter");
   await keyboard.press("Enter");
   await ui.page.getByRole("button", { name: /^Unpin / }).waitFor();
@@ -108,7 +108,7 @@ it("a chart is set up, pinned and edited with the keyboard alone, and the pin ke
   await keyboard.press("ControlOrMeta+a");
   await keyboard.type("0,4/1000\n");
   await textsOf(ui, ".tile h3 a").toEqual(["Cost", "meter"]);
-  await ui.shows(".tile figcaption", "35 € in 2024");
+  await ui.shows(".tile figcaption", "34.00 € in 2024");
   expect(await ui.page.locator(":focus").getAttribute("aria-label")).toBe("Edit Cost");
 });
 

@@ -49,7 +49,7 @@ it("series uses the timestamps of published records, and accepts several topics"
     await run(["pub", topic, "--records", "--url", broker.url], { input: input.join("") });
   expect((await client.series("m/1", { step: "1h" })).points.map(({ time }) => time)).toEqual(hours);
   const csv = await out("series m/+ --kind counter --step 1d --zone Asia/Tokyo --csv");
-  expect(csv).toContain("\nm/2,(value),2026-01-11T00:00:00.000+09:00,9,115,123,119,123,9\n");
+  expect(csv).toContain("\nm/2,(value),2026-01-11T00:00:00.000+09:00,9,115,123,119,123,8,false\n");
   const url = `${broker.url}/series?topic=m/+&kind=counter&step=1d&zone=Asia/Tokyo&format=csv`;
   expect(csv).toBe(await (await fetch(url)).text());
   expect((await said("series m/1 m/3 --where '> 500'")).notes).toMatch(
@@ -60,7 +60,7 @@ it("series uses the timestamps of published records, and accepts several topics"
 it("series --csv reports a counter's resets and glitches on standard error", async () => {
   await client.publishBatch("c/1", ["500", "501", "0", "502", "1", "2"]);
   const { out: csv, notes } = await said("series c/1 --kind counter --step 1y --csv");
-  expect(csv).toMatch(/^time,.*,increase\n.*,4\n$/);
+  expect(csv).toMatch(/^time,.*,increase,estimated\n.*,4,false\n$/);
   expect(notes).toMatch(/not counted \(1\).*\n.*resets: from 502 to 1 at .*\n.*glitches: from 501 to 0 at /);
 });
 
@@ -69,7 +69,7 @@ it("series --meter and --max-increase correct a counter's total, and the warning
   const command = "series c/3 --kind counter --step 1y --csv";
   expect((await said(command)).notes).toMatch(/set --meter rising .*\n.*set --max-increase to/);
   const corrected = await said(`${command} --meter rising --max-increase 2.5`);
-  expect(corrected.out).toMatch(/,4\n$/);
+  expect(corrected.out).toMatch(/,4,false\n$/);
   expect(corrected.notes).toContain("more than --max-increase 2.5 are not counted (1)");
 });
 
@@ -87,7 +87,7 @@ it("series --closed end counts a meter reading taken at the start of 1 April tow
   const csv = await out(
     "series c/2 --field kWh --time at --kind counter --step 1mo --zone UTC --closed end --csv",
   );
-  expect(csv).toMatch(/\n2026-03-01T.*,30\n$/);
+  expect(csv).toMatch(/\n2026-03-01T.*,30,false\n/);
 });
 
 it("asking for a counter series fails with `unsupported` when an older node ignores the `kind` option", async () => {

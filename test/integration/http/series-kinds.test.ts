@@ -236,7 +236,7 @@ it("the requests in the manual's Grafana recipe return the expected rows", async
   const [rooms = "", meter = ""] = manual.match(/^\/series.*__timeFrom.*$/gm) ?? [];
   await report("dev/7/telemetry", [0, { temperature: 21 }]);
   await report("dev/8/telemetry", [0, { temperature: 18 }]);
-  await report("meter", [0, { kWh: 100 }], [600, { kWh: 103 }], [2_830, { kWh: 107 }]);
+  await report("meter", [0, { kWh: 100 }], [60, { kWh: 103 }], [2_830, { kWh: 107 }]);
   const time = new Date(START_MS).toISOString();
   for (const interval of ["1m", "5m", "2h", "1d"])
     expect(await asInfinity(rooms, interval)).toMatchObject([
@@ -249,16 +249,16 @@ it("the requests in the manual's Grafana recipe return the expected rows", async
   ]);
 });
 
-it("with closed=end, a meter reading at midnight counts for the previous day, also across a DST change", async () => {
+it("a meter reading at midnight counts for the previous day, also across a DST change", async () => {
   await report("meter", [0, 1_000], [24 * 60, 1_001], [47 * 60, 1_003], [71 * 60, 1_007]);
   const url = `${host.url}/topic/series?topic=meter&since=${START_MS}&before=${START_MS + 47 * HOUR_MS}`;
   const increases = async (query: string) => {
     const { points } = (await (await fetch(`${url}&kind=counter&${query}`)).json()) as Series;
     return points.map(({ time, increase }) => `${(time - START_MS) / HOUR_MS}h: ${increase}`);
   };
-  expect(await increases("step=1d&zone=Europe/Lisbon")).toEqual(["0h: 0", "24h: 1"]);
+  expect(await increases("step=1d&zone=Europe/Lisbon")).toEqual(["0h: 1", "24h: 2"]);
   expect(await increases("step=1d&zone=Europe/Lisbon&closed=end")).toEqual(["0h: 1", "24h: 2"]);
-  expect(await increases("step=1h&closed=end&time=(stored)")).toEqual(["23h: 1", "46h: 2"]);
+  expect(await increases("step=1d&zone=Europe/Lisbon&time=(stored)")).toEqual(["0h: 1", "24h: 2"]);
   expect(await (await fetch(`${url}&closed=end`)).text()).toContain("add kind=counter");
 });
 

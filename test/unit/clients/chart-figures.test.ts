@@ -6,6 +6,8 @@ import * as steps from "../../../clients/dashboard/src/overview/axis-steps.js";
 import { shownPayload } from "../../../clients/dashboard/src/payload.js";
 import { stepSpan } from "../../../clients/dashboard/src/periods.js";
 import { parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
+import { formatTotal, roundMoney } from "../../../clients/dashboard/src/topic/amounts.js";
+import { chartCsv } from "../../../clients/dashboard/src/topic/csv.js";
 import { barLabelTimes, readingLine, stateLine } from "../../../clients/dashboard/src/topic/lines.js";
 import { loadChartData } from "../../../clients/dashboard/src/topic/series.js";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
@@ -79,6 +81,30 @@ it("a line of readings has a gap where the device had no value, and not where a 
   const [line] = (await loadChartData(read, parsePin("m"), "all", 60)).lines;
   const vertices = readingLine(line!.points, { sinceMs: 0, endMs: 100 }, line!.outagesMs);
   expect(vertices.map(({ time, point }) => (point ? time : "gap"))).toEqual([0, 30, "gap", 60]);
+});
+
+it.each([
+  [94.803605, "€", false, "94.80"],
+  [94.803605, "CHF", true, "about 94.80"],
+  [94.803605, "kg", false, "94.804"],
+  [0.00012341, "m³", false, "0.0001234"],
+  [395.698924731, "kWh", true, "about 395.7"],
+  [39_569.8924731, "Wh", true, "about 39570"],
+])("an amount of %d %s (estimated: %s) reads %j", (increase, unit, estimated, text) => {
+  expect(formatTotal([[{ ...pointAt(0, 1), increase, estimated }]], unit)).toBe(text);
+});
+
+it("a value in a currency is rounded to cents, unless it is a price with a few more decimals", () => {
+  const texts = ["94.803605", "1.859", "0.2875"];
+  expect(texts.map((text) => roundMoney(text, "€"))).toEqual(["94.80", "1.859", "0.2875"]);
+});
+
+it("a meter's CSV file marks its estimates, and has the unit that the device writes", () => {
+  const points = [1, 2].map((day) => ({ ...pointAt(Number(new Date(2025, 0, day)), 1), increase: 5, estimated: day === 2 }));
+  const lines = [{ topic: "m", field: "e", name: "", unit: "kWh", points }];
+  expect(chartCsv(parsePin("m#e#?kind=counter&unit=Wh"), "all", { stepMs: DAY_MS, lines, warnings: [] }, "en")).toBe(
+    "\uFEFFdate,m e increase (kWh),m e estimated\r\n2025-01-01,5,\r\n2025-01-02,5,yes\r\n",
+  );
 });
 
 it("the labels of months are below the middles of their bars", () => {

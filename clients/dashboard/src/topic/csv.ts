@@ -2,17 +2,17 @@
 import { csvText } from "../../../../common/csv-text.js";
 import { WHOLE } from "../../../../common/fields.js";
 import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.js";
-import { type ChartSpec, type Kind, unitOf } from "../pins.js";
+import { type ChartSpec, type Kind } from "../pins.js";
 import type { Range } from "../ranges.js";
 import { formatClock, formatTime } from "../time-of-day.js";
 import type { Point } from "./lines.js";
-import type { ChartData } from "./series.js";
+import { type ChartData, unitOfLine } from "./series.js";
 
 const FILE_NAME_CHARACTERS_MAX = 60;
 /** Excel reads a CSV file as UTF-8 only if it begins with this mark. */
 const BYTE_ORDER_MARK = "\uFEFF";
 
-const STATISTICS: Readonly<Record<Kind, readonly (keyof Point)[]>> = {
+const STATISTICS: Readonly<Record<Kind, readonly Exclude<keyof Point, "estimated">[]>> = {
   reading: ["mean", "min", "max", "last"],
   counter: ["increase"],
   sum: ["sum"],
@@ -20,7 +20,8 @@ const STATISTICS: Readonly<Record<Kind, readonly (keyof Point)[]>> = {
 };
 
 /**
- * Returns a CSV file with a row for each step, and columns for each line. If `locale` has a decimal comma,
+ * Returns a CSV file with a row for each step, and columns for each line. A line with estimates gets one more, which
+ * marks them. If `locale` has a decimal comma,
  * the file has decimal commas and semicolons, as spreadsheets expect there.
  *
  * Spreadsheets do not recognize a time with a UTC offset. The offset therefore has its own column, which
@@ -49,17 +50,23 @@ export function chartCsv(
     return [`${isoDate(time)} ${clock}`, numberCell(-date.getTimezoneOffset() / 60)];
   };
   const statistics = STATISTICS[subject.kind];
-  const titles = lines.flatMap(({ topic, field }) => {
-    const name = field === WHOLE ? topic : `${topic} ${field}`;
-    const unit = unitOf({ ...subject, field });
-    return statistics.map((statistic) => {
+  const hasEstimates = lines.map(({ points }) => points.some(({ estimated }) => estimated));
+  const titles = lines.flatMap((line, nth) => {
+    const name = line.field === WHOLE ? line.topic : `${line.topic} ${line.field}`;
+    const unit = unitOfLine(subject, line);
+    const figures = statistics.map((statistic) => {
       const suffix = unit === "" ? "" : ` (${unit}${statistic === "integral" ? "·h" : ""})`;
-      return csvText(`${name} ${statistic}${suffix}`);
+      return `${name} ${statistic}${suffix}`;
     });
+    return [...figures, ...(hasEstimates[nth] ? [`${name} estimated`] : [])].map(csvText);
   });
+  const cellsOf = (point: Point | undefined, nth: number): string[] => [
+    ...statistics.map((statistic) => numberCell(point?.[statistic])),
+    ...(hasEstimates[nth] ? [point?.estimated ? "yes" : ""] : []),
+  ];
   const rows = times.map((time) => [
     ...timeCells(time),
-    ...byTime.flatMap((points) => statistics.map((statistic) => numberCell(points.get(time)?.[statistic]))),
+    ...byTime.flatMap((points, nth) => cellsOf(points.get(time), nth)),
   ]);
   const header = [...(isDaily ? ["date"] : ["time", "UTC offset (h)"]), ...titles];
   return (

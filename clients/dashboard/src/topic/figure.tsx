@@ -2,18 +2,19 @@
  * Renders a chart and its caption. The caption shows the latest value or the value under the pointer, and a
  * legend if there are several lines.
  */
-import type { VNode } from "preact";
-import { useMemo } from "preact/hooks";
+import type { RefObject, VNode } from "preact";
+import { useMemo, useRef } from "preact/hooks";
 import { parseNumericValue } from "../../../../common/fields.js";
 import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { useThresholds } from "../alarms/chart-rules.js";
 import { CALENDAR_STEPS, isWhole, type Span, stepSpan } from "../periods.js";
 import { barUnitOf, type ChartSpec, hasBars, unitOf } from "../pins.js";
+import { formatTotal, roundMoney } from "./amounts.js";
 import { integralOf } from "./integral.js";
-import { amountOf, barLine, overdueAtMs, type Point, readingLine, stateLine, type Vertex } from "./lines.js";
+import { barLine, overdueAtMs, type Point, readingLine, stateLine, type Vertex } from "./lines.js";
 import { cut } from "./message.js";
 import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.js";
-import { type ChartData, hasLegend, hasOnlySwitches, type Line } from "./series.js";
+import { type ChartData, hasLegend, hasOnlySwitches, type Line, unitOfLine } from "./series.js";
 import { formatDay, formatSecond, whenOf } from "./time-labels.js";
 
 const VALUE_CHARACTERS_MAX = 24;
@@ -66,7 +67,7 @@ function formatMean({ mean, min, max }: Point): string {
 
 /** Appends `unit` to a value that ends in a digit. Any other value is a word or already includes a unit. */
 function withUnit(text: string, unit: string): string {
-  return cut(unit === "" || !/\d$/.test(text) ? text : `${text} ${unit}`, VALUE_CHARACTERS_MAX);
+  return cut(unit === "" || !/\d$/.test(text) ? text : `${roundMoney(text, unit)} ${unit}`, VALUE_CHARACTERS_MAX);
 }
 
 export function Figure(props: FigureProps): VNode {
@@ -137,8 +138,17 @@ function drawnLines(
 const startOf = (step: Span): string =>
   isWhole(step, "day") ? formatDay(new Date(step.sinceMs)) : formatSecond(step.sinceMs);
 
-const totalOf = (points: readonly Point[]): string =>
-  formatValue(points.reduce((total, point) => total + amountOf(point), 0));
+/**
+ * Returns a ref for a caption, and the height that it had before the pointer changed its text. If the height
+ * changed too, the plot would move away from under the finger.
+ */
+function useRestingHeight(isPointed: boolean): readonly [RefObject<HTMLElement | null>, string] {
+  const caption = useRef<HTMLElement>(null);
+  const height = useRef("");
+  if (!isPointed) height.current = "";
+  else height.current ||= `${caption.current?.getBoundingClientRect().height ?? 0}px`;
+  return [caption, height.current];
+}
 
 function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   const { subject, charted, span, nowMs, current, isFixed, isLive } = props;
@@ -150,7 +160,7 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   const isBars = shape === "bars";
   const barUnit = (["month", "year"] as const).find((name) => isBars && CALENDAR_STEPS[name].ms === stepMs);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn, barUnit);
-  const unit = unitOf(subject);
+  const [caption, height] = useRestingHeight(pointedMs !== null);
   // A chart of days, months or years that ends now answers how much the latest one has had.
   const showsLastBar = !isFixed && barUnitOf(subject) !== undefined;
   const showsTotal = isBars && !showsLastBar && (isFixed || subject.kind === "sum");
@@ -162,17 +172,18 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   };
   const captionOf = (
     { points, newest, overdueAtMs }: DrawnLine,
+    unit: string,
     pointed?: Point | null,
   ): Omit<ValueProps, "unit"> => {
     if (pointed) {
-      const text = isBars ? totalOf([pointed]) : formatMean(pointed);
+      const text = isBars ? formatTotal([[pointed]], unit) : formatMean(pointed);
       return { text, when: whenOf(spanAt(pointed.time)), silence: "" };
     }
     const silence = isLive && nowMs > overdueAtMs ? silenceOf(newest, nowMs) : "";
-    if (showsTotal) return { text: totalOf(points), when: "in total", silence, isAmount: true };
+    if (showsTotal) return { text: formatTotal([points], unit), when: "in total", silence, isAmount: true };
     const lastBar = showsLastBar ? points.at(-1) : undefined;
     if (lastBar)
-      return { text: totalOf([lastBar]), when: whenOf(spanAt(lastBar.time)), silence, isAmount: true };
+      return { text: formatTotal([[lastBar]], unit), when: whenOf(spanAt(lastBar.time)), silence, isAmount: true };
     // A value that is only held was measured before the chart begins, so no step tells its time.
     if (points.every(({ count }) => count === 0))
       return { text: current?.text ?? newest.text, when: current ? whenOf(momentOf(current)) : "", silence };
@@ -186,14 +197,15 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
     const pointed = pointedPoints[nth];
     // A line without a value at the time under the pointer shows a dash.
     const isMissing = pointedTime !== undefined && !pointed;
-    const caption = isMissing ? { text: "–", when: "", silence: "" } : captionOf(line, pointed);
-    return { ...line, pointed, value: { ...caption, unit: unitOf({ ...subject, field: line.field }) } };
+    const unit = unitOfLine(subject, line);
+    const value = isMissing ? { text: "–", when: "", silence: "" } : captionOf(line, unit, pointed);
+    return { ...line, pointed, value: { ...value, unit } };
   });
   const [only] = hasLegend(subject) ? [] : rows;
   const step = barUnit ? `1 ${barUnit}` : formatSpan(stepMs);
   const legendTime =
     pointedTime === undefined ? sumOfLines(subject, charted, shape) : whenOf(spanAt(pointedTime));
-  const detailsOf = (points: readonly Point[], pointed?: Point | null): string => {
+  const detailsOf = (points: readonly Point[], unit: string, pointed?: Point | null): string => {
     // The first bar is whole, so a total can begin before a range such as "7 days" does.
     const bars = `in bars of ${step}${isFixed ? "" : ` since ${startOf(spanAt(points[0]?.time ?? 0))}`}`;
     if (showsTotal && !pointed) return bars;
@@ -207,14 +219,14 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   return (
     <figure>
       {only && (
-        <figcaption>
+        <figcaption ref={caption} style={{ height }}>
           <Value {...only.value} />
-          <span>{detailsOf(only.points, only.pointed)}</span>
+          <span>{detailsOf(only.points, only.value.unit, only.pointed)}</span>
         </figcaption>
       )}
       <div ref={place} class="plot" aria-hidden="true" />
       {!only && (
-        <figcaption>
+        <figcaption ref={caption} style={{ minHeight: height }}>
           <ul class="legend">
             {rows.map(({ name, value, points }, at) => (
               <li key={name} data-line={at % COLOURS} data-dash={Math.floor(at / COLOURS)}>
@@ -227,6 +239,9 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
           <span class="legend-time">{legendTime}</span>
           {more > 0 && <span>{formatNumber(more)} more lines are not drawn.</span>}
         </figcaption>
+      )}
+      {lines.some(({ points }) => points.some(({ estimated }) => estimated)) && (
+        <p class="hint estimates">Pale bars are estimated, by spreading the increase between two readings evenly.</p>
       )}
     </figure>
   );
@@ -256,23 +271,22 @@ function Value({ text, when, unit, silence, isAmount = false, isBrief = false }:
 }
 
 function summaryOf(points: readonly Point[], unit: string): string {
-  const sum = (figure: keyof Point): number =>
-    points.reduce((total, point) => total + (point[figure] ?? 0), 0);
+  const count = points.reduce((total, point) => total + point.count, 0);
   if ((points[0]?.increase ?? points[0]?.sum) !== undefined)
-    return `${withUnit(totalOf(points), unit)} counted`;
-  if (sum("count") === 0) return "held from an earlier reading";
+    return `${withUnit(formatTotal([points], unit), unit)} counted`;
+  if (count === 0) return "held from an earlier reading";
   const lowest = Math.min(...points.map(({ min }) => min));
   const highest = Math.max(...points.map(({ max }) => max));
-  const values = `${formatNumber(sum("count"))} values from ${formatValue(lowest)} to ${withUnit(formatValue(highest), unit)}`;
-  return sum("count") === 1 ? "1 value" : values;
+  const values = `${formatNumber(count)} values from ${formatValue(lowest)} to ${withUnit(formatValue(highest), unit)}`;
+  return count === 1 ? "1 value" : values;
 }
 
 /** Describes what all lines of a chart add up to, including those that are not drawn. */
 function sumOfLines(subject: ChartSpec, { lines }: ChartData, shape: PlotStyle["shape"]): string {
   if (shape !== "bars" && shape !== "steps") return "";
-  const units = new Set(lines.map(({ field }) => unitOf({ ...subject, field })));
+  const units = new Set(lines.map((line) => unitOfLine(subject, line)));
   const [unit = ""] = units;
-  const points = lines.flatMap((line) => line.points);
+  const points = lines.map((line) => line.points);
   if (units.size > 1) return "The lines have different units, so they have no sum.";
-  return `${shape === "bars" ? withUnit(totalOf(points), unit) : integralOf(points, unit)} in total`;
+  return `${shape === "bars" ? withUnit(formatTotal(points, unit), unit) : integralOf(points.flat(), unit)} in total`;
 }

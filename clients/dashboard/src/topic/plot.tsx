@@ -7,7 +7,7 @@ import type UPlot from "uplot";
 import type { Threshold } from "../alarms/rules.js";
 import { CALENDAR_STEPS, type Span } from "../periods.js";
 import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
-import { barLabelTimes, type Point, type Vertex } from "./lines.js";
+import { barLabelTimes, type Vertex } from "./lines.js";
 import { timeLabels } from "./time-labels.js";
 import { addDragToZoom } from "./zoom.js";
 
@@ -26,6 +26,8 @@ export const LINES_MAX = COLOURS * DASHES.length;
 const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 const LONE_BAND_PIXELS = 6;
 const BAR_LABEL_PIXELS = 40;
+/** The opacity with which the background colour is painted over an estimated bar, to make it pale. */
+const VEIL_OPACITY = 0.5;
 
 export interface PlotStyle {
   readonly shape: "line" | "switch" | "steps" | "bars";
@@ -52,7 +54,7 @@ export const formatValue = (value: number): string => String(Number(value.toPrec
 function tableOf(
   given: readonly Vertex[],
   { sinceMs, endMs }: Span,
-  figures: readonly (keyof Point)[],
+  figures: readonly ("mean" | "max" | "min")[],
   between: 0 | null,
 ): UPlot.AlignedData {
   // Clip the line to the time axis, keeping the nearest vertex beyond each end.
@@ -88,9 +90,12 @@ export function usePlotOf(
   );
   const data = useMemo((): UPlot.AlignedData => {
     const figures = lines.length === 1 ? (["mean", "max", "min"] as const) : (["mean"] as const);
-    const [moments, ...columns] = uPlot.join(
-      lines.map(({ vertices }) => tableOf(vertices, span, figures, shape === "bars" ? 0 : null)),
-    );
+    const estimatesOf = (vertices: readonly Vertex[]): Vertex[] =>
+      vertices.map(({ time, point }) => ({ time, point: point?.estimated ? point : null }));
+    const [moments, ...columns] = uPlot.join([
+      ...lines.map(({ vertices }) => tableOf(vertices, span, figures, shape === "bars" ? 0 : null)),
+      ...(shape === "bars" ? lines.map(({ vertices }) => tableOf(estimatesOf(vertices), span, ["mean"], 0)) : []),
+    ]);
     return [moments, ...columns, ...levels.map(({ value }) => Array.from(moments, () => value))];
   }, [lines, look]);
   const { place, pointedAt } = usePlot(look, optionsOf, data);
@@ -153,6 +158,10 @@ function seriesOf(element: HTMLElement, shape: PlotStyle["shape"], nth: number):
   const paths = shape === "bars" ? uPlot.paths.stepped?.({ align: 1 }) : statePaths;
   const steps = { ...line, ...(paths && { paths }), points: { show: false, filter: lonePoints } };
   return shape === "bars" ? { ...steps, width: 0, fill: stroke, fillTo: 0 } : steps;
+}
+
+function veilOf(element: HTMLElement): UPlot.Series {
+  return { ...seriesOf(element, "bars", 0), fill: colour(element, "--raised"), alpha: VEIL_OPACITY };
 }
 
 function levelOf(element: HTMLElement, raises: boolean): UPlot.Series {
@@ -231,7 +240,7 @@ function optionsOf(element: HTMLElement, { shape, lines, barUnit, levels }: Plot
       },
     ],
     scales: { x: timeScale(0), y: VALUE_SCALES[shape] ?? {} },
-    series: [...series, ...levels.map(({ raises }) => levelOf(element, raises))],
+    series: [...series, ...Array.from({ length: shape === "bars" ? lines : 0 }, () => veilOf(element)), ...levels.map(({ raises }) => levelOf(element, raises))],
     bands: hasBand ? [{ series: [2, 3], fill: colour(element, "--band") }] : [],
   };
 }

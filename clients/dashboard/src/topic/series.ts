@@ -4,7 +4,7 @@ import { flattenJsonFields, WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../../../js/src/wire.js";
 import { converted } from "../factor.js";
 import { CALENDAR_STEPS, calendarSpan, parsePeriod, stepSpan } from "../periods.js";
-import { barUnitOf, type ChartSpec, chartedFields, conditionsOf, hasBars, METER_TYPES } from "../pins.js";
+import { barUnitOf, type ChartSpec, chartedFields, conditionsOf, hasBars, METER_TYPES, unitOf } from "../pins.js";
 import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
 import { gapStartsOf, isSwitch, type Point } from "./lines.js";
@@ -17,8 +17,12 @@ export interface Line {
   readonly name: string;
   /** The line's data points, oldest first. */
   readonly points: readonly Point[];
+  /** The unit that the device writes after its values, if it does. */
+  readonly unit?: string;
   /** The number of messages in the range that have no number in the field. */
   readonly skipped?: number;
+  /** The number of messages that do not meet the conditions, as a bare `unavailable` does not. */
+  readonly unselected?: number;
   /** For readings, the times from which the device had no value, because it sent a word such as `unavailable`. */
   readonly outagesMs?: readonly number[];
 }
@@ -47,6 +51,11 @@ export const hasLines = (topic: string): boolean => topic.includes("+");
 export const hasLegend = (subject: ChartSpec): boolean =>
   hasLines(subject.topic) || chartedFields(subject).length > 1;
 
+/** Returns the unit of a line's values. The device's own is the true one, unless a factor has converted them. */
+export function unitOfLine(subject: ChartSpec, { field, unit }: Line): string {
+  return unit === undefined || subject.factor ? unitOf({ ...subject, field }) : unit;
+}
+
 /** Matches a JSON value that is a date, or a recent Unix timestamp in seconds or milliseconds. */
 export const TIMESTAMP = /^"?(?:\d{4}-\d\d-\d\d|[12]\d{9}(?:\d{3})?\b)/;
 const TIME_FIELDS_MAX = 20;
@@ -61,8 +70,7 @@ export function timeFieldsOf(payload = ""): string[] {
 
 const KIND_QUERIES = {
   reading: {},
-  // A meter reading at midnight tells what was used before midnight, so it belongs to the day that ends.
-  counter: { kind: "counter", closed: "end" },
+  counter: { kind: "counter" },
   sum: { sum: "true" },
   state: { kind: "state" },
 } as const;
@@ -135,7 +143,7 @@ async function loadReadings(
   const charted = await loadLines(read, subject, within, nowMs);
   const areSwitches = !subject.factor && hasOnlySwitches(charted);
   const mayHaveOutages = charted.lines.some(
-    ({ skipped, points }) => skipped && gapStartsOf(points, charted.stepMs).length > 0,
+    ({ skipped, unselected, points }) => (skipped || unselected) && gapStartsOf(points, charted.stepMs).length > 0,
   );
   if (!areSwitches && !mayHaveOutages) return charted;
   // A state omits the steps in which the device was unavailable. It also includes the value that was in
@@ -151,30 +159,27 @@ async function loadReadings(
 }
 
 /**
- * Removes a meter's first bar if its only reading is at its very end, such as November's for a first reading
- * at midnight on 1 December. The node counts such a reading to the bar that ends, but nothing was measured then.
+ * Removes a meter's last bar if its only reading is at its very start, such as March's for a last reading at
+ * midnight on 1 March. That reading completes February, and says nothing about March.
  */
-async function withoutEmptyStart(
+async function withoutEmptyEnd(
   read: ReadSeries,
   subject: ChartSpec,
   bars: ChartData,
   nowMs: number,
 ): Promise<ChartData> {
-  const firstMs = firstMsOf(bars) ?? 0;
-  const mayStartEmpty = ({ points: [first] }: Line): boolean =>
-    first?.time === firstMs && first.count === 1 && first.increase === 0;
-  if (!bars.lines.some(mayStartEmpty)) return bars;
-  const { endMs } = stepSpan(firstMs, bars.stepMs);
-  const within = { since: isoTime(firstMs), before: isoTime(endMs) };
+  const lastMs = Math.max(...bars.lines.map(({ points }) => points.at(-1)?.time ?? 0));
+  const mayEndEmpty = ({ points }: Line): boolean => {
+    const last = points.at(-1);
+    return last?.time === lastMs && last.count === 1 && last.increase === 0;
+  };
+  if (!bars.lines.some(mayEndEmpty)) return bars;
+  const within = { since: isoTime(lastMs + 1), before: isoTime(stepSpan(lastMs, bars.stepMs).endMs) };
   const measured = await loadLines(read, { ...subject, kind: "reading" }, within, nowMs);
-  const lines = bars.lines.map((line) => {
-    const [first, ...rest] = line.points;
-    if (first === undefined || !mayStartEmpty(line) || lineIn(measured, line)) return line;
-    // If the next bar has no reading, the first one moves there, because the total is counted from it.
-    const hasNext = rest[0] !== undefined && rest[0].time <= endMs;
-    return { ...line, points: hasNext ? rest : [{ ...first, time: endMs }, ...rest] };
-  });
-  return { ...bars, lines };
+  const lines = bars.lines.map((line) =>
+    mayEndEmpty(line) && !lineIn(measured, line) ? { ...line, points: line.points.slice(0, -1) } : line,
+  );
+  return { ...bars, lines: lines.filter(({ points }) => points.length > 0) };
 }
 
 export async function loadChartData(
@@ -184,11 +189,7 @@ export async function loadChartData(
   nowMs: number,
 ): Promise<ChartData> {
   const charted = await loadRange(read, subject, range, nowMs);
-  if (subject.kind !== "counter") return charted;
-  const bars = await withoutEmptyStart(read, subject, charted, nowMs);
-  // A first reading at the very end of a period leaves no bar within it.
-  const endMs = parsePeriod(range)?.endMs ?? Number.POSITIVE_INFINITY;
-  return { ...bars, lines: bars.lines.filter(({ points }) => points.some(({ time }) => time < endMs)) };
+  return subject.kind === "counter" && charted.stepMs > 1 ? withoutEmptyEnd(read, subject, charted, nowMs) : charted;
 }
 
 async function loadRange(
