@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 736fa7685dafab99f8e029eec3d0f19875a670bda8fc4ab8ca8af52025968fe9
+ * Hash of the schemas and these types: 51f873a3c5b7ea749fafe005ece10ee17a4053da9a7592792b1a614eb0874471
  */
 export interface components {
     schemas: {
@@ -831,7 +831,9 @@ export interface components {
             readonly maxIncrease?: number;
             /** The data points, oldest first. */
             readonly points: readonly components["schemas"]["SeriesPoint"][];
-            /** The number of messages in the range that have no numeric value in the field. */
+            /** The unit of the points. Present only if the readings have one, as in `950 W`. */
+            readonly unit?: string;
+            /** The number of messages in the range that have no numeric value in the field, or one in a unit that cannot be converted. */
             readonly skipped: number;
             /** Describes the content of the newest message. Present only if every message was skipped. */
             readonly hint?: string;
@@ -855,7 +857,7 @@ export interface components {
         readonly SeriesPoint: {
             /** The start of the step, in milliseconds since 1970. */
             readonly time: number;
-            /** The number of readings in the step. It can be 0 only with `kind=state`. */
+            /** The number of readings in the step. It can be 0 only with `kind=state` or `kind=counter`. */
             readonly count: number;
             readonly min: number;
             readonly max: number;
@@ -864,8 +866,10 @@ export interface components {
             readonly last: number;
             /** The sum of the readings. Present only with `sum=true`. */
             readonly sum?: number;
-            /** The increase since the last reading before the step. Present only with `kind=counter`. */
+            /** What the counter has counted during the step. Present only with `kind=counter`. */
             readonly increase?: number;
+            /** True if `increase` includes a share of an increase that was spread evenly between two readings. */
+            readonly estimated?: boolean;
             /** The value integrated over time, in hours. Present only with `kind=state`. */
             readonly integral?: number;
         };
@@ -902,7 +906,9 @@ export interface components {
             readonly field: string;
             /** The data points, oldest first. */
             readonly points: readonly components["schemas"]["SeriesPoint"][];
-            /** The number of messages in the range that have no numeric value in the field. */
+            /** The unit of the points. Present only if the readings have one, as in `950 W`. */
+            readonly unit?: string;
+            /** The number of messages in the range that have no numeric value in the field, or one in a unit that cannot be converted. */
             readonly skipped: number;
             /** Describes the content of the newest message. Present only if every message was skipped. */
             readonly hint?: string;
