@@ -95,7 +95,15 @@ function textOf(
   const rows = linesOf(found).flatMap(({ names, points }) =>
     points.map((exact) => {
       const { mean, sum, integral, increase = 0, estimated } = exact;
-      const point = csv ? exact : { ...exact, mean: short(mean), sum: short(sum), integral: short(integral), increase: estimated ? short(increase) : increase };
+      const point = csv
+        ? exact
+        : {
+            ...exact,
+            mean: short(mean),
+            sum: short(sum),
+            integral: short(integral),
+            increase: estimated ? short(increase) : increase,
+          };
       return [...names.map(csv ? csvText : oneLine), ...cellsOf(point, figures, local)];
     }),
   );

@@ -91,7 +91,14 @@ export class Counter {
     else if (value !== (this.#pending.at(-1)?.value ?? this.#value)) {
       const fromMs = this.#lastMs;
       const silenceMs = (this.#gapMs ?? timeMs) - fromMs;
-      const change = { timeMs, gapMs: timeMs - fromMs, value, fromMs, silenceMs, hasGap: this.#gapMs !== null };
+      const change = {
+        timeMs,
+        gapMs: timeMs - fromMs,
+        value,
+        fromMs,
+        silenceMs,
+        hasGap: this.#gapMs !== null,
+      };
       if (this.#continuesWith(value)) this.#advance(change);
       else {
         this.#pending.push(change);

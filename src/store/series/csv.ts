@@ -5,7 +5,11 @@ import type { AggregatedPoint, SeriesKind } from "./points.js";
 export type SeriesColumn = Exclude<keyof AggregatedPoint, "time">;
 
 export function seriesColumnsOf(kind: SeriesKind, hasSum: boolean): readonly SeriesColumn[] {
-  const more = { counter: ["increase", "estimated"], state: ["integral"], reading: hasSum ? ["sum"] : [] } as const;
+  const more = {
+    counter: ["increase", "estimated"],
+    state: ["integral"],
+    reading: hasSum ? ["sum"] : [],
+  } as const;
   return ["count", "min", "max", "mean", "last", ...(more[kind] as readonly SeriesColumn[])];
 }
 

@@ -77,16 +77,28 @@ export async function readSeries(
   const line = await new LineReader(sources, plan, around, limits).read();
   const [latest, other] = line.tally.units ?? [];
   // If no reading in the period has a unit, only a counter can combine several from outside it.
-  const unit = latest !== undefined && (latest.timeMs >= 0 || (other && plan.kind === "counter")) ? latest.unit : undefined;
+  const unit =
+    latest !== undefined && (latest.timeMs >= 0 || (other && plan.kind === "counter"))
+      ? latest.unit
+      : undefined;
   // The unit is known only once all readings have been seen, so a series with several is read again.
-  const { tally: { units: _, ...tally }, ...rest } =
+  const {
+    tally: { units: _, ...tally },
+    ...rest
+  } =
     unit === undefined || other === undefined
       ? line
-      : await new LineReader(sources, { ...plan, selection: { ...plan.selection, unit } }, around, limits).read();
+      : await new LineReader(
+          sources,
+          { ...plan, selection: { ...plan.selection, unit } },
+          around,
+          limits,
+        ).read();
   return { ...rest, tally, unit };
 }
 
-class LineReader {
+/** Makes one pass over the readings of a time series. */
+export class LineReader {
   readonly #readers: readonly SourceReader[];
   readonly #cached: ReadonlyMap<SourceReader, CachedLine | undefined>;
   readonly #plan: LinePlan;
@@ -166,7 +178,10 @@ class LineReader {
     const { sinceMs, beforeMs } = this.#plan;
     await this.#after.complete();
     const continues = !this.#after.readings.every(isGap);
-    this.#steps.widen(prior === null ? this.#steps.firstMs : sinceMs, continues ? beforeMs - 1 : this.#steps.lastMs);
+    this.#steps.widen(
+      prior === null ? this.#steps.firstMs : sinceMs,
+      continues ? beforeMs - 1 : this.#steps.lastMs,
+    );
   }
 
   /**
@@ -363,7 +378,9 @@ class LineReader {
   /** Computes how much a counter rose in each time bucket. */
   async #addIncreases(): Promise<CounterFindings> {
     const { sinceMs, beforeMs } = this.#plan;
-    const counter = new Counter(this.#plan, (increase) => this.#steps.addIncrease(increase, sinceMs, beforeMs));
+    const counter = new Counter(this.#plan, (increase) =>
+      this.#steps.addIncrease(increase, sinceMs, beforeMs),
+    );
     const add = ({ timeMs, value }: SeriesReading): void => counter.add(timeMs, value);
     const skip = (run: RunStatistics): boolean => counter.skip(run);
     await this.#order.feed({ add }, this.#before.readings.toReversed());

@@ -44,7 +44,8 @@ export class Neighbours {
     this.farthestMs = farthest?.timeMs ?? null;
     const kept = farthest === undefined ? all : all.slice(0, all.indexOf(farthest) + 1);
     // A device can say for months that it has no value. Only the two ends of such a time matter.
-    const isInnerGap = (at: number): boolean => [at - 1, at, at + 1].every((it) => Number.isNaN(kept[it]?.value));
+    const isInnerGap = (at: number): boolean =>
+      [at - 1, at, at + 1].every((it) => Number.isNaN(kept[it]?.value));
     this.readings = kept.length > 2 * readingsMax ? kept.filter((_, at) => !isInnerGap(at)) : kept;
   }
 

@@ -55,7 +55,9 @@ class OpenPage {
   fromMs = Number.POSITIVE_INFINITY;
   toMs = 0;
   expiresAtMs = Number.POSITIVE_INFINITY;
-  readonly tally: Partial<Record<Cause, { count: number; position: number }>> & { units?: readonly SeenUnit[] } = {};
+  readonly tally: Partial<Record<Cause, { count: number; position: number }>> & {
+    units?: readonly SeenUnit[];
+  } = {};
   readonly ambiguous: RepeatedTime[] = [];
 }
 
@@ -152,7 +154,9 @@ export class PageCollector {
   #inSeriesUnit(value: number, unit: string, timeMs: number, position: number): number | Cause {
     const { selection, sinceMs, beforeMs } = this.#query;
     const { tally } = this.#page;
-    tally.units = latestUnits(tally.units, [{ unit, timeMs: timeMs >= sinceMs && timeMs < beforeMs ? timeMs : -1 }]);
+    tally.units = latestUnits(tally.units, [
+      { unit, timeMs: timeMs >= sinceMs && timeMs < beforeMs ? timeMs : -1 },
+    ]);
     if (selection.unit === undefined || selection.unit === unit) return value;
     const converted = convert(value, unit, selection.unit);
     if (converted !== null) this.#count(timeMs, position, "converted");

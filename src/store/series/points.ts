@@ -48,7 +48,8 @@ export function* pointsOf(
     const { start: time, count, min, max, last } = sums;
     const mean = count === 0 ? last.value : meanOf(sums.sum / count, min, max);
     const point = { time, count, min, max, mean, last: last.value };
-    if (shape.kind === "counter") yield { ...point, increase: increaseOf(sums), ...(sums.estimate !== null && { estimated: true }) };
+    if (shape.kind === "counter")
+      yield { ...point, increase: increaseOf(sums), ...(sums.estimate !== null && { estimated: true }) };
     else yield shape.hasSum ? { ...point, sum: unscaled(sums.sum) } : point;
   }
 }

@@ -44,7 +44,16 @@ export function isNoValuePayload(bytes: Uint8Array, start = 0, end = bytes.lengt
   return saysNoValue(wholePayloadScanner.scan(bytes.subarray(start, end))(WHOLE_PAYLOAD));
 }
 
-const CAUSES = ["expired", "unselected", "badTimes", "skipped", "otherUnits", "repeated", "guessedTimes", "converted"] as const;
+const CAUSES = [
+  "expired",
+  "unselected",
+  "badTimes",
+  "skipped",
+  "otherUnits",
+  "repeated",
+  "guessedTimes",
+  "converted",
+] as const;
 export type Cause = (typeof CAUSES)[number];
 
 /**
@@ -55,7 +64,9 @@ export type Cause = (typeof CAUSES)[number];
  * matched more values than that one. With `guessedTimes`, its local time occurred twice. With `converted`,
  * it had another unit. `units` are those of the readings, as `latestUnits` returns them.
  */
-export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>> & { units?: readonly SeenUnit[] };
+export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>> & {
+  units?: readonly SeenUnit[];
+};
 
 export function addTo(tally: Tally, cause: Cause, count: number, position: number): void {
   const known = tally[cause];

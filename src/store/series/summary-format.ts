@@ -138,7 +138,15 @@ export class PartWriter {
   #timestampMs = 0;
 
   /** Starts the next page, which must begin where the previous one ends. */
-  page({ after, through, messages, timestampMs, expiresAtMs, hasOwnTime, hasNoValuePayload }: PageFacts): void {
+  page({
+    after,
+    through,
+    messages,
+    timestampMs,
+    expiresAtMs,
+    hasOwnTime,
+    hasNoValuePayload,
+  }: PageFacts): void {
     this.#tables.nextRow();
     const lifetimeMs = expiresAtMs === 0 ? Number.NaN : expiresAtMs - timestampMs;
     this.#tables.set(PAGES, [

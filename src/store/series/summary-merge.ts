@@ -43,7 +43,8 @@ export function mergePages(
       continue;
     }
     const run = mergedRun(previous, page);
-    const count = (previous.run?.count ?? 0) + (kind === "reading" ? 0 : (previous.tally.skipped?.count ?? 0));
+    const count =
+      (previous.run?.count ?? 0) + (kind === "reading" ? 0 : (previous.tally.skipped?.count ?? 0));
     const isIrregular = kind === "counter" && !isPlain(run);
     const hasLongGap = kind === "state" && (run?.gapMs ?? 0) > holdMs;
     const fits = isIrregular
@@ -51,7 +52,8 @@ export function mergePages(
       : count < readingsMax;
     if (fits && !hasLongGap && page.toMs < endOf(previous.fromMs)) {
       const { after, timestampMs, fromMs } = previous;
-      const tally = page.tally.skipped || page.tally.units ? addTally({ ...previous.tally }, page.tally) : previous.tally;
+      const tally =
+        page.tally.skipped || page.tally.units ? addTally({ ...previous.tally }, page.tally) : previous.tally;
       merged[merged.length - 1] = {
         after,
         through: page.through,

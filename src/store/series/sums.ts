@@ -169,7 +169,21 @@ function statisticsOf(
 
 function sumsOf(start: number, { count, min, max, first, last, sum }: Totals): Sums {
   const endedMs = Number.POSITIVE_INFINITY;
-  return { start, count, min, max, first, last, sum, area: 0, heldMs: 0, endedMs, increase: 0, estimate: null, magnitude: 0 };
+  return {
+    start,
+    count,
+    min,
+    max,
+    first,
+    last,
+    sum,
+    area: 0,
+    heldMs: 0,
+    endedMs,
+    increase: 0,
+    estimate: null,
+    magnitude: 0,
+  };
 }
 
 function join(sums: Totals, other: Totals): void {

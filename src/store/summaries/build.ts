@@ -104,7 +104,10 @@ export function layoutOf(messages: readonly StoredMessage[]): Layout {
   // Sample consecutive messages from both ends. Taking every nth message could miss a field if the device
   // alternates between kinds of payload.
   const half = SAMPLED_MESSAGES / 2;
-  for (const { payload } of new Set([...messages.slice(0, half), ...messages.slice(-half)])) {
+  // A bare word such as `unavailable` shows no fields, so it is sampled only if there is nothing else.
+  const telling = messages.filter(({ payload }) => !isNoValuePayload(payload));
+  const sampled = telling.length > 0 ? telling : messages;
+  for (const { payload } of new Set([...sampled.slice(0, half), ...sampled.slice(-half)])) {
     const text = jsonOf(payload);
     const fields = flattenJsonFields(text);
     isPlain ||= fields === null && (parseNumericValue(text) !== null || isPlaceholder(text));

@@ -9,7 +9,9 @@ const HOUR_MS = 3_600_000;
 const start = adminPages({ timezoneId: "UTC", locale: "en-GB" });
 
 /** Opens a node on which each payload has been published to `meter` with its own time. */
-async function pageWith(reports: readonly (readonly [timeMs: number, payload: string])[]): Promise<AdminPage> {
+async function pageWith(
+  reports: readonly (readonly [timeMs: number, payload: string])[],
+): Promise<AdminPage> {
   const ui = await start();
   for (const [timeMs, body] of reports)
     await fetch(`${ui.node.url}/topic/messages?topic=meter`, {
@@ -24,7 +26,8 @@ async function pageWith(reports: readonly (readonly [timeMs: number, payload: st
 /** Expects the heights of the bars in a column of the plot. The last column has only the estimated ones. */
 const barsIn = ({ page }: AdminPage, column: 1 | -1) =>
   expect.poll(
-    () => page.evaluate(`globalThis.plot?.data.at(${column}).filter((it) => it > 0).map((it) => Math.round(it))`),
+    () =>
+      page.evaluate(`globalThis.plot?.data.at(${column}).filter((it) => it > 0).map((it) => Math.round(it))`),
     PATIENCE,
   );
 const monthly = (hour: number) =>
@@ -55,7 +58,9 @@ it("a last reading at midnight completes its month, and begins no empty bar", as
 
 it("a day on which a meter was unavailable has an estimated bar", async () => {
   const ui = await pageWith(
-    hourly(Date.parse("2025-03-28T00:30Z"), 168, (hour) => (hour >= 72 && hour < 96 ? "unavailable" : `${900 + hour / 2}`)),
+    hourly(Date.parse("2025-03-28T00:30Z"), 168, (hour) =>
+      hour >= 72 && hour < 96 ? "unavailable" : `${900 + hour / 2}`,
+    ),
   );
   await ui.visit("topics?topic=meter&kind=counter&bars=day&unit=kWh&range=2025-03-28..2025-04-03");
   await barsIn(ui, 1).toEqual(Array(7).fill(12));
@@ -65,7 +70,9 @@ it("a day on which a meter was unavailable has an estimated bar", async () => {
 
 it("a plug's bare `unavailable` leaves a gap, in which no energy counts", async () => {
   const ui = await pageWith(
-    hourly(Date.parse("2025-03-10"), 72, (hour) => (hour >= 24 && hour < 48 ? "unavailable" : '{"power":1000}')),
+    hourly(Date.parse("2025-03-10"), 72, (hour) =>
+      hour >= 24 && hour < 48 ? "unavailable" : '{"power":1000}',
+    ),
   );
   await ui.visit("topics?topic=meter&field=power&kind=state&unit=W&range=2025-03-10..2025-03-12");
   await ui.shows("figcaption", "48 kWh");
@@ -73,7 +80,9 @@ it("a plug's bare `unavailable` leaves a gap, in which no energy counts", async 
 });
 
 it("readings in W and kW are charted in one unit", async () => {
-  const ui = await pageWith(hourly(Date.parse("2025-03-10T10:00Z"), 2, (hour) => (hour ? "1.2 kW" : "950 W")));
+  const ui = await pageWith(
+    hourly(Date.parse("2025-03-10T10:00Z"), 2, (hour) => (hour ? "1.2 kW" : "950 W")),
+  );
   await ui.visit("topics?topic=meter&unit=W&range=2025-03-10");
   await ui.shows("figcaption", "2 values from 0.95 to 1.2 kW");
   await ui.shows(".warnings", "converted to kW (1)");
@@ -82,7 +91,10 @@ it("readings in W and kW are charted in one unit", async () => {
 
 it("on a phone, a tap at the foot of a bar shows that month, and does not move the plot", async () => {
   const ui = await start();
-  const readings = Array.from({ length: 13 }, (_, month) => ({ time: Date.UTC(2024, month), value: 5_000 + 412.125 * month }));
+  const readings = Array.from({ length: 13 }, (_, month) => ({
+    time: Date.UTC(2024, month),
+    value: 5_000 + 412.125 * month,
+  }));
   await new Jangada(ui.node.url).imports.add("meter", readings);
   await ui.page.setViewportSize({ width: 390, height: 800 });
   const chart = "kind=counter&bars=month&unit=kWh";

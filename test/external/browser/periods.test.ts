@@ -129,8 +129,9 @@ it("pinned charts total imported readings, and dragging across one zooms all of 
   await open(pins.map((pin) => `pin=${encodeURIComponent(pin)}`).join("&"));
   await hasValues("5959 kWh", "960", "9140");
   await page.goto(`${page.url()}&range=2024-03`);
-  await hasValues("743 kWh", "743", "60");
-  expect((await download("gas/+")).rows).toEqual(["date,gas/house increase", "2024-03-31,60"]);
+  await hasValues("743 kWh", "743", "about 60");
+  const { rows } = await download("gas/+");
+  expect([rows.length, ...rows.slice(0, 2)]).toEqual([32, "date,gas/house increase,gas/house estimated", "2024-03-01,1.9380888291,yes"]);
   const from = await positionOf(20);
   await page.mouse.click(from.x, from.y);
   await page.mouse.down();
@@ -139,7 +140,7 @@ it("pinned charts total imported readings, and dragging across one zooms all of 
   await hasRange("2024-03-10..2024-03-19");
   await hasValues("240 kWh", "240");
   await page.goBack();
-  await hasValues("743 kWh", "743", "60");
+  await hasValues("743 kWh", "743", "about 60");
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
 

@@ -92,7 +92,7 @@ it.each([
       times.map((timeMs, v) => ({ v, at: berlinTime(timeMs) })),
     );
     const series = await client.series("m", IN_BERLIN);
-    expect(series.points.map(({ time, last }) => [time, last])).toEqual(
+    expect(series.points.filter(({ count }) => count > 0).map(({ time, last }) => [time, last])).toEqual(
       times.map((timeMs, v) => [timeMs, v]),
     );
     expect([totalOf(series), series.warnings]).toEqual([length - 1, undefined]);

@@ -100,11 +100,15 @@ it("a value in a currency is rounded to cents, unless it is a price with a few m
 });
 
 it("a meter's CSV file marks its estimates, and has the unit that the device writes", () => {
-  const points = [1, 2].map((day) => ({ ...pointAt(Number(new Date(2025, 0, day)), 1), increase: 5, estimated: day === 2 }));
+  const points = [1, 2].map((day) => ({
+    ...pointAt(Number(new Date(2025, 0, day)), 1),
+    increase: 5,
+    estimated: day === 2,
+  }));
   const lines = [{ topic: "m", field: "e", name: "", unit: "kWh", points }];
-  expect(chartCsv(parsePin("m#e#?kind=counter&unit=Wh"), "all", { stepMs: DAY_MS, lines, warnings: [] }, "en")).toBe(
-    "\uFEFFdate,m e increase (kWh),m e estimated\r\n2025-01-01,5,\r\n2025-01-02,5,yes\r\n",
-  );
+  expect(
+    chartCsv(parsePin("m#e#?kind=counter&unit=Wh"), "all", { stepMs: DAY_MS, lines, warnings: [] }, "en"),
+  ).toBe("\uFEFFdate,m e increase (kWh),m e estimated\r\n2025-01-01,5,\r\n2025-01-02,5,yes\r\n");
 });
 
 it("the labels of months are below the middles of their bars", () => {

@@ -85,7 +85,8 @@ function applyRules(good: number, before: number, rest: readonly Entry[], { mete
   const rule4 = isOverTenth && !rule1 && !rule2 && !rule3 && (!isUnderHalf || abs(value) <= reach);
   const limit = LIMITS.find((at) => good < at && at - good <= min(at / 100, 10 * pace));
 
-  if (rule4 && limit !== undefined) return { increase: limit - good + value, isReset: true, isRollover: true };
+  if (rule4 && limit !== undefined)
+    return { increase: limit - good + value, isReset: true, isRollover: true };
   if (meter === "rising") return { increase: change < 0 ? 0 : null, isReset: false };
   if (meter === "resetting" && isOverTenth && !rule3) return { increase: value, isReset: true };
   if (meter !== undefined) return { increase: null, isReset: false };
@@ -112,7 +113,13 @@ export function countByHand(readings: readonly Reading[], options: MeterOptions 
     const ruled = applyRules(good, before, rest, options);
     const increase = ruled.increase ?? value - good;
     const isPlausible = abs(increase) <= (options.maxIncrease ?? Infinity);
-    counted.push({ at, timeMs, increase: isPlausible ? increase : 0, list: ruled.isReset ? "resets" : null, isRollover: ruled.isRollover === true });
+    counted.push({
+      at,
+      timeMs,
+      increase: isPlausible ? increase : 0,
+      list: ruled.isReset ? "resets" : null,
+      isRollover: ruled.isRollover === true,
+    });
     if (ruled.increase === null && isPlausible && increase !== 0) before = increase;
     good = value;
   }

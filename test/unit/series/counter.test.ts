@@ -197,7 +197,10 @@ it("a counter agrees with a model of the manual's rules, from single readings an
     for (let at = 0; at < readings.length; at += size) {
       const page = readings.slice(at, at + size);
       const silencesMs = page.slice(1).map(({ timeMs }, nth) => timeMs - page[nth]!.timeMs);
-      const changes = changesOf(page.map(({ value }) => value), silencesMs);
+      const changes = changesOf(
+        page.map(({ value }) => value),
+        silencesMs,
+      );
       const summary = { count: page.length, first: page[0]!, last: page.at(-1)!, ...changes };
       if (size > 1 && counter.skip(summary)) seen.skipped += 1;
       else for (const { timeMs, value } of page) counter.add(timeMs, value);

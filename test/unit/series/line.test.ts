@@ -191,7 +191,9 @@ function expectAsModel(
   expect({ points, silence, resets: resets?.count, glitches: glitches?.count }).toEqual({
     ...naive,
     points: naive.points.map((point) =>
-      "estimated" in point && point.estimated ? { ...point, increase: expect.closeTo(point.increase, 8) } : point,
+      "estimated" in point && point.estimated
+        ? { ...point, increase: expect.closeTo(point.increase, 8) }
+        : point,
     ),
   });
 }

@@ -67,7 +67,10 @@ function increasesOf(reports: readonly Report[], query: Query) {
   const counted = countByHand(readings, query);
   const increases = counted.flatMap(({ timeMs, increase, list, isRollover }, nth) => {
     if (increase === 0) return [];
-    const withFalse = counted.slice(1 + counted.findLastIndex((it, other) => other < nth && it.list !== "glitches"), nth + 1);
+    const withFalse = counted.slice(
+      1 + counted.findLastIndex((it, other) => other < nth && it.list !== "glitches"),
+      nth + 1,
+    );
     const earlier = readings[withFalse[0]!.at - 1]!;
     return {
       increase,
@@ -80,12 +83,16 @@ function increasesOf(reports: readonly Report[], query: Query) {
   });
   const rises = increases.filter(({ isReset }) => !isReset);
   const pattern = rises.map(({ silenceMs }) => (silenceMs > 5 * HOUR_MS ? "s" : "-")).join("");
-  const rarelyRead = pattern.replace(readings.length < 24 ? /^s+$|s{8,}/g : /s{8,}/g, (row) => row.toUpperCase());
+  const rarelyRead = pattern.replace(readings.length < 24 ? /^s+$|s{8,}/g : /s{8,}/g, (row) =>
+    row.toUpperCase(),
+  );
   const timed = increases.map((one) => {
     const { increase, earlier, timeMs, isReset, crossesNoValue } = one;
     const isSpread = crossesNoValue || rarelyRead[rises.indexOf(one)] === "S";
     const [fromMs, toMs] =
-      isReset || earlier.timeMs === timeMs ? [timeMs, timeMs + 1] : [isSpread ? earlier.timeMs : timeMs - 1, timeMs];
+      isReset || earlier.timeMs === timeMs
+        ? [timeMs, timeMs + 1]
+        : [isSpread ? earlier.timeMs : timeMs - 1, timeMs];
     return { increase, fromMs, toMs, meter: earlier.value };
   });
   return { timed, counted: counted.filter(({ timeMs }) => timeMs >= sinceMs && timeMs < beforeMs) };
@@ -146,7 +153,9 @@ export function naiveSeries(reports: readonly Report[], query: Query) {
       if (kind === "state")
         return { ...point, mean: heldMs > 0 ? area / heldMs : last, integral: area / HOUR_MS };
       const mean = sum(values) / values.length;
-      return kind === "counter" ? { ...point, mean, increase, estimated } : { ...point, mean, sum: sum(values) };
+      return kind === "counter"
+        ? { ...point, mean, increase, estimated }
+        : { ...point, mean, sum: sum(values) };
     });
   const countOf = (name: string) => counted?.filter(({ list }) => list === name).length;
   const silence = silences.sort((a, b) => b.ms - a.ms)[0];

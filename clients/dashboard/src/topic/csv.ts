@@ -2,7 +2,7 @@
 import { csvText } from "../../../../common/csv-text.js";
 import { WHOLE } from "../../../../common/fields.js";
 import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.js";
-import { type ChartSpec, type Kind } from "../pins.js";
+import type { ChartSpec, Kind } from "../pins.js";
 import type { Range } from "../ranges.js";
 import { formatClock, formatTime } from "../time-of-day.js";
 import type { Point } from "./lines.js";

@@ -67,7 +67,10 @@ function formatMean({ mean, min, max }: Point): string {
 
 /** Appends `unit` to a value that ends in a digit. Any other value is a word or already includes a unit. */
 function withUnit(text: string, unit: string): string {
-  return cut(unit === "" || !/\d$/.test(text) ? text : `${roundMoney(text, unit)} ${unit}`, VALUE_CHARACTERS_MAX);
+  return cut(
+    unit === "" || !/\d$/.test(text) ? text : `${roundMoney(text, unit)} ${unit}`,
+    VALUE_CHARACTERS_MAX,
+  );
 }
 
 export function Figure(props: FigureProps): VNode {
@@ -183,7 +186,12 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
     if (showsTotal) return { text: formatTotal([points], unit), when: "in total", silence, isAmount: true };
     const lastBar = showsLastBar ? points.at(-1) : undefined;
     if (lastBar)
-      return { text: formatTotal([[lastBar]], unit), when: whenOf(spanAt(lastBar.time)), silence, isAmount: true };
+      return {
+        text: formatTotal([[lastBar]], unit),
+        when: whenOf(spanAt(lastBar.time)),
+        silence,
+        isAmount: true,
+      };
     // A value that is only held was measured before the chart begins, so no step tells its time.
     if (points.every(({ count }) => count === 0))
       return { text: current?.text ?? newest.text, when: current ? whenOf(momentOf(current)) : "", silence };
@@ -241,7 +249,9 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
         </figcaption>
       )}
       {lines.some(({ points }) => points.some(({ estimated }) => estimated)) && (
-        <p class="hint estimates">Pale bars are estimated, by spreading the increase between two readings evenly.</p>
+        <p class="hint estimates">
+          Pale bars are estimated, by spreading the increase between two readings evenly.
+        </p>
       )}
     </figure>
   );

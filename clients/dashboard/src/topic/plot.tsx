@@ -94,7 +94,9 @@ export function usePlotOf(
       vertices.map(({ time, point }) => ({ time, point: point?.estimated ? point : null }));
     const [moments, ...columns] = uPlot.join([
       ...lines.map(({ vertices }) => tableOf(vertices, span, figures, shape === "bars" ? 0 : null)),
-      ...(shape === "bars" ? lines.map(({ vertices }) => tableOf(estimatesOf(vertices), span, ["mean"], 0)) : []),
+      ...(shape === "bars"
+        ? lines.map(({ vertices }) => tableOf(estimatesOf(vertices), span, ["mean"], 0))
+        : []),
     ]);
     return [moments, ...columns, ...levels.map(({ value }) => Array.from(moments, () => value))];
   }, [lines, look]);
@@ -240,7 +242,11 @@ function optionsOf(element: HTMLElement, { shape, lines, barUnit, levels }: Plot
       },
     ],
     scales: { x: timeScale(0), y: VALUE_SCALES[shape] ?? {} },
-    series: [...series, ...Array.from({ length: shape === "bars" ? lines : 0 }, () => veilOf(element)), ...levels.map(({ raises }) => levelOf(element, raises))],
+    series: [
+      ...series,
+      ...Array.from({ length: shape === "bars" ? lines : 0 }, () => veilOf(element)),
+      ...levels.map(({ raises }) => levelOf(element, raises)),
+    ],
     bands: hasBand ? [{ series: [2, 3], fill: colour(element, "--band") }] : [],
   };
 }

@@ -4,7 +4,15 @@ import { flattenJsonFields, WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../../../js/src/wire.js";
 import { converted } from "../factor.js";
 import { CALENDAR_STEPS, calendarSpan, parsePeriod, stepSpan } from "../periods.js";
-import { barUnitOf, type ChartSpec, chartedFields, conditionsOf, hasBars, METER_TYPES, unitOf } from "../pins.js";
+import {
+  barUnitOf,
+  type ChartSpec,
+  chartedFields,
+  conditionsOf,
+  hasBars,
+  METER_TYPES,
+  unitOf,
+} from "../pins.js";
 import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
 import { gapStartsOf, isSwitch, type Point } from "./lines.js";
@@ -143,7 +151,8 @@ async function loadReadings(
   const charted = await loadLines(read, subject, within, nowMs);
   const areSwitches = !subject.factor && hasOnlySwitches(charted);
   const mayHaveOutages = charted.lines.some(
-    ({ skipped, unselected, points }) => (skipped || unselected) && gapStartsOf(points, charted.stepMs).length > 0,
+    ({ skipped, unselected, points }) =>
+      (skipped || unselected) && gapStartsOf(points, charted.stepMs).length > 0,
   );
   if (!areSwitches && !mayHaveOutages) return charted;
   // A state omits the steps in which the device was unavailable. It also includes the value that was in
@@ -189,7 +198,9 @@ export async function loadChartData(
   nowMs: number,
 ): Promise<ChartData> {
   const charted = await loadRange(read, subject, range, nowMs);
-  return subject.kind === "counter" && charted.stepMs > 1 ? withoutEmptyEnd(read, subject, charted, nowMs) : charted;
+  return subject.kind === "counter" && charted.stepMs > 1
+    ? withoutEmptyEnd(read, subject, charted, nowMs)
+    : charted;
 }
 
 async function loadRange(

@@ -121,7 +121,8 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
   const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
   const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
   if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
-  if (query.closed === "end" && kind !== "counter") throw invalid("?closed=end is for a counter: add kind=counter");
+  if (query.closed === "end" && kind !== "counter")
+    throw invalid("?closed=end is for a counter: add kind=counter");
   for (const name of ["meter", "maxIncrease"] as const)
     if (query[name] !== undefined && kind !== "counter")
       throw invalid(`?${name}= is for a counter: add kind=counter`);

@@ -59,7 +59,9 @@ const skippedSchema = countSchema.describe(
 const pointSchema = z
   .object({
     time: timestamp.describe("The start of the step, in milliseconds since 1970."),
-    count: countSchema.describe("The number of readings in the step. It can be 0 only with `kind=state` or `kind=counter`."),
+    count: countSchema.describe(
+      "The number of readings in the step. It can be 0 only with `kind=state` or `kind=counter`.",
+    ),
     min: z.number(),
     max: z.number(),
     mean: z.number().describe("The mean value. With `kind=state`, it is weighted by time."),
@@ -72,7 +74,9 @@ const pointSchema = z
     estimated: z
       .boolean()
       .optional()
-      .describe("True if `increase` includes a share of an increase that was spread evenly between two readings."),
+      .describe(
+        "True if `increase` includes a share of an increase that was spread evenly between two readings.",
+      ),
     integral: z
       .number()
       .optional()
@@ -95,7 +99,10 @@ const counterEventsSchema = z
   .meta({ id: "CounterEvents" });
 const lineFields = {
   points: z.array(pointSchema).describe("The data points, oldest first."),
-  unit: z.string().optional().describe("The unit of the points. Present only if the readings have one, as in `950 W`."),
+  unit: z
+    .string()
+    .optional()
+    .describe("The unit of the points. Present only if the readings have one, as in `950 W`."),
   skipped: skippedSchema,
   hint: z
     .string()
