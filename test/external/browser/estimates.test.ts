@@ -44,8 +44,8 @@ it("a meter that is read monthly has its use in the month before, and its cost i
   await ui.judge("monthly-meter");
   const [download] = await Promise.all([ui.page.waitForEvent("download"), ui.tap(/^Download CSV/)]);
   expect(await readFile(await download.path(), "utf8")).toMatch(/estimated\r\n2025-01-01,395\.69\d+,yes\r\n/);
-  await ui.visit("topics?topic=meter&field=kWh&kind=counter&range=2025-02&factor=0.31525&unit=€");
-  await ui.shows("figcaption", "about 94.80 € in total");
+  await ui.visit("topics?topic=meter&field=kWh&kind=counter&range=2025-02&factor=0.3152&unit=€");
+  await ui.shows("figcaption", "about 94.79 € in total");
   await ui.judge("price");
 });
 
