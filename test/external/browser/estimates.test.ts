@@ -109,4 +109,5 @@ it("on a phone, a tap at the foot of a bar shows that month, and does not move t
     await ui.shows("figcaption", "412.125 kWh in January 2024");
     expect(await plot.boundingBox()).toEqual(box);
   }
+  await ui.judge("tapped-bar");
 });
