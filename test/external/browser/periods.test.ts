@@ -131,7 +131,11 @@ it("pinned charts total imported readings, and dragging across one zooms all of 
   await page.goto(`${page.url()}&range=2024-03`);
   await hasValues("743 kWh", "743", "about 60");
   const { rows } = await download("gas/+");
-  expect([rows.length, ...rows.slice(0, 2)]).toEqual([32, "date,gas/house increase,gas/house estimated", "2024-03-01,1.9380888291,yes"]);
+  expect([rows.length, ...rows.slice(0, 2)]).toEqual([
+    32,
+    "date,gas/house increase,gas/house estimated",
+    "2024-03-01,1.9380888291,yes",
+  ]);
   const from = await positionOf(20);
   await page.mouse.click(from.x, from.y);
   await page.mouse.down();
