@@ -44,7 +44,8 @@
  *    publishes to its topics, unless it is set to drop. A shared subscription has a backlog on disk and dead
  *    letters, keeps what its workers may not read, and can be created and moved by an operator. A consumer's
  *    messages wait for a permission too. Topics can have schemas, and a batch that was checked against other
- *    schemas than the current ones is skipped.
+ *    schemas than the current ones is skipped. An alarm's duration can pass between the own times of readings.
+ *    Alarms respect units, and `unavailable` clears none. A new webhook gets the alarms that are raised.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -122,6 +123,9 @@ export const SAFE_ACCESS_SINCE = 12;
 export const REVOKED_CERTIFICATES_SINCE = 12;
 export const CLOCK_LEADS_SINCE = 12;
 export const SCHEMAS_SINCE = 12;
+export const OWN_TIMES_SINCE = 12;
+export const UNUSABLE_VALUES_SINCE = 12;
+export const RAISED_ALARMS_SINCE = 12;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

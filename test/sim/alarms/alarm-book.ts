@@ -31,6 +31,8 @@ interface Episode {
   /** The latest value above the threshold, or `null` if the rule watches for a silent topic. */
   value: number | null;
   isRaised: boolean;
+  /** The own time of the period's first reading, if it has one. */
+  takenMs?: number;
 }
 
 interface Rule {
@@ -52,6 +54,8 @@ interface Report {
   readonly sentMs: number;
   /** The reading's value, or `null` if the payload has none. */
   readonly value: number | null;
+  /** The reading's own time, if it has one. */
+  readonly takenMs: number | undefined;
 }
 
 export class AlarmBook {
@@ -176,11 +180,12 @@ export class AlarmBook {
   ): void {
     const text = Buffer.from(message.payload).toString();
     const value = Number.parseFloat(/"t":(\d+)/.exec(text)?.[1] ?? "");
-    const report = { position, sentMs: this.#proposedMs, value: Number.isNaN(value) ? null : value };
+    const takenMs = Number(/\d{12,}$/.exec(Buffer.from(message.properties).toString())?.[0]) || undefined;
+    const report = { position, sentMs: this.#proposedMs, value: Number.isNaN(value) ? null : value, takenMs };
     this.#last.set(topic, report);
     if (text === "" && message.retain) return;
-    // A message with properties is a late reading: one that was measured in the past. Sensors set no properties on other readings.
-    const isLate = message.properties.length > 0 && this.#machine.clusterVersion >= 9;
+    // The readings of a backlog have their times as numbers. Any other property marks a late reading.
+    const isLate = message.properties.length > 0 && takenMs === undefined && this.#machine.clusterVersion >= 9;
     for (const rule of this.rules.values()) {
       if (!filterMatches(rule.settings.filter, topic)) continue;
       if (rule.settings.when !== "") {
@@ -202,7 +207,7 @@ export class AlarmBook {
       this.#begin(rule, topic, null, isCurrent ? last.sentMs : rule.setMs);
   }
 
-  #judge(rule: Rule, topic: string, { value, sentMs }: Report): void {
+  #judge(rule: Rule, topic: string, { value, sentMs, takenMs }: Report): void {
     const { counts } = this.#world;
     const { when, until } = rule.settings;
     const episode = rule.episodes.get(topic);
@@ -210,9 +215,21 @@ export class AlarmBook {
     else if (value > thresholdOf(when)) {
       if (episode === undefined) this.#begin(rule, topic, value, sentMs);
       else episode.value = value;
+      if (takenMs !== undefined) this.#lasts(rule, topic, takenMs);
     } else if (episode?.isRaised && until !== "" && value >= thresholdOf(until))
       counts["values between thresholds"] += 1;
     else this.#end(rule, topic, value);
+  }
+
+  /** Raises an alarm at once if its wait has passed between the own times of its readings. */
+  #lasts(rule: Rule, topic: string, takenMs: number): void {
+    const episode = rule.episodes.get(topic)!;
+    episode.takenMs ??= takenMs;
+    const isMuted = rule.mutedUntilMs > this.#machine.timeMs;
+    if (episode.isRaised || isMuted || takenMs - episode.takenMs < rule.settings.forMs) return;
+    episode.isRaised = true;
+    this.#world.counts["alarms raised by a backlog"] += 1;
+    this.#owe(rule, topic, `raised ${episode.value}`);
   }
 
   #begin(rule: Rule, topic: string, value: number | null, beganMs: number): void {

@@ -16,6 +16,7 @@ const WAYS = [
   "values between thresholds",
   "unreadable values under an alarm",
   "planted alarms",
+  "alarms raised by a backlog",
 ] as const;
 
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [

@@ -78,6 +78,18 @@ export class Fleet {
       () => `alarms: [${raised}] are raised at the end, where [${planted}] are planted`,
     );
     this.#isPlanted = false;
+    await this.#uploadBacklogs();
+  }
+
+  /** Makes each sensor upload a period of high values that has ended, and that only the readings' times reveal. */
+  async #uploadBacklogs(): Promise<void> {
+    const { world, history } = this.#stage.setting;
+    // A report that is still on its way would make the backlog late.
+    await world.runUntil(world.nowMs + LATE_MS);
+    const dateMs = history.machine.calendar.dateOf(history.machine.timeMs);
+    const times = [4_500, 4_000, 2_500, 500, 0].map((ageMs) => dateMs - ageMs);
+    for (const sensor of this.#sensors) sensor.report(["low", "high", "high", "high", "low"], undefined, times);
+    await world.runUntil(world.nowMs + RETRY_MS);
   }
 
   #keepsUp(sensor: Sensor, habit: Habit): void {

@@ -62,7 +62,8 @@ export class Sensor {
     });
   }
 
-  report(levels: readonly Level[], onStored = (): void => undefined): void {
+  /** Publishes one reading for each level. `times` gives the readings their own times, as in a backlog. */
+  report(levels: readonly Level[], onStored = (): void => undefined, times?: readonly number[]): void {
     const { world, ledger } = this.#setting;
     const lives = this.#serving();
     if (lives.length === 0) return;
@@ -73,6 +74,7 @@ export class Sensor {
     const messages = ids.map((id, nth) => ({
       ...publishOf(this.topic, id).messages[0]!,
       ...(levels[nth] === "late" && { properties: LATE }),
+      ...(times && { properties: withUserProperty(new Uint8Array(0), TIME_PROPERTY, String(times[nth])) }),
       ...(levels[nth] === "erased" ? { payload: new Uint8Array(0) } : { retain: this.#chance.of(0.1) }),
     }));
     const submit = (): void =>

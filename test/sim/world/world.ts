@@ -142,6 +142,7 @@ export interface Counts {
   "values between thresholds": number;
   "unreadable values under an alarm": number;
   "planted alarms": number;
+  "alarms raised by a backlog": number;
   "edges admitted": number;
   "edges admitted anew": number;
   "edges forgotten": number;
@@ -276,6 +277,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "values between thresholds": 0,
   "unreadable values under an alarm": 0,
   "planted alarms": 0,
+  "alarms raised by a backlog": 0,
   "edges admitted": 0,
   "edges admitted anew": 0,
   "edges forgotten": 0,
