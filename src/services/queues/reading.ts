@@ -4,6 +4,7 @@
  */
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
+import { isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.js";
 import type { Lease } from "../../state-machine/effects.js";
 import type { StoredMessage } from "../../state-machine/message.js";
@@ -33,11 +34,17 @@ export async function readPage(parts: QueueParts, query: ReadQuery): Promise<Rea
  * Loads the stored messages for `jobs`, which are entries of a delivery queue. Returns them keyed
  * by sequence number, without those that have been deleted.
  */
-export function readJobs(
+export async function readJobs(
   parts: QueueParts,
   jobs: readonly JobLocation[],
 ): Promise<ReadonlyMap<number, StoredMessage>> {
-  return readPositions((query) => readPage(parts, query), jobs, limits.pullBytesMax);
+  const found = await readPositions((query) => readPage(parts, query), jobs, limits.pullBytesMax);
+  // An alarm can stay raised for longer than retention keeps its message, but that is still retained.
+  const alarms = jobs.flatMap(({ topicId, position }) => {
+    const kept = found.has(position) ? undefined : parts.machine().retained.get(topicId, parts.clock.nowMs());
+    return kept?.position === position && isAlarmTopic(kept.topic.name) ? [[position, kept] as const] : [];
+  });
+  return alarms.length === 0 ? found : new Map([...found, ...alarms]);
 }
 
 /** Like `readJobs`, for jobs whose size is not known. It reads only the first of them; see `readFirstPositions`. */

@@ -425,6 +425,12 @@ export class ConsumerState implements Consumer {
     return true;
   }
 
+  /** Adds a job for a message that lies behind the read position. */
+  addEarlier(message: StoredMessage): void {
+    const { position, topic } = message;
+    this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
+  }
+
   /**
    * Makes the consumer continue reading after stream position `position`; `head` is the newest position. The
    * consumer's current jobs are dropped and can no longer be acknowledged. Jobs that redeliver dead letters

@@ -29,10 +29,14 @@ it("the commands of docs/devices/alarms.md work, and markup in a topic name is n
   const recipesEnd = commands.findLastIndex((text) => text.includes(mock.url)) + 1;
   expect(await shell.type(commands.slice(0, recipesEnd))).toMatch(/leak +raised .* true +house\/cellar/);
   await shell.type([`npx jangada pub 'house/<!channel> {{.topic}}' '{"water_leak": true}'`]);
-  await expect.poll(() => mock.calls).toHaveLength(1);
+  await expect.poll(() => mock.calls).toHaveLength(2);
   const shown = mock.calls.map((call) =>
     SERVICES[call.path.split("?")[0]!]?.(call, JSON.parse(String(call.body))),
   );
-  expect(shown).toEqual(["leak: water_leak on house/＜!channel＞ ｛｛.topic｝｝ is true."]);
+  // The alarm of the cellar was raised before the webhook was added.
+  expect(shown).toEqual([
+    "leak: water_leak on house/cellar is true.",
+    "leak: water_leak on house/＜!channel＞ ｛｛.topic｝｝ is true.",
+  ]);
   expect(await shell.type(commands.slice(recipesEnd))).toContain("removed leak");
 });

@@ -55,6 +55,7 @@ import {
 import { acknowledge, finish, tryNow } from "../job-outcomes.js";
 import { leaseJobs } from "../leasing.js";
 import { followUser, notePull, reviewJobs } from "../withholding.js";
+import { newlyCoveredAlarms, queueAlarms } from "./raised-alarms.js";
 import { deniedTo } from "./workers.js";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
@@ -123,6 +124,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   let consumer = consumers.byName(name);
   if ((consumer?.revision ?? 0) !== revision) return CHANGED;
+  const alarms = newlyCoveredAlarms(state, consumer?.settings, settings);
   if (consumer === undefined) {
     if (consumers.size >= limits.consumersMax) return { kind: "failed", code: "too_many_consumers" };
     consumer = consumers.create({ number: state.takeSource(), name, createdAtMs: state.timeMs, settings });
@@ -154,6 +156,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   }
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
+  queueAlarms(consumer, alarms);
   // A consumer that now drops, or that has moved, accepts publishes at once. The leader checks it again.
   if (consumer.isFull) consumers.setFull(consumer, seek === null);
   reviewJobs(consumer);

@@ -5,17 +5,23 @@
 
 import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
 import type { GrowthRules } from "../../feature.js";
+import { COSTS } from "../../footprint.js";
 import { JITTER_BYTES } from "../../needs.js";
 import { checkPublish } from "../../topics/rules/growth.js";
 import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
 import { consumerCost } from "../costs.js";
 import { bridgePublishOf } from "./consumer-commands.js";
+import { newlyCoveredAlarms } from "./raised-alarms.js";
 
 export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   disk: ({ revision }) => (revision === 0 ? "takes" : "none"),
-  check({ consumers }, command, needs) {
-    const present = consumers.byName(command.name);
-    const bytes = consumerCost(command) - (present === undefined ? 0 : consumerCost(present));
+  check(state, command, needs) {
+    const present = state.consumers.byName(command.name);
+    const jobs = newlyCoveredAlarms(state, present?.settings, command.settings).length;
+    const bytes =
+      consumerCost(command) -
+      (present === undefined ? 0 : consumerCost(present)) +
+      jobs * (COSTS.job + COSTS.lane);
     // A node that is low on memory rejects permanent ("lasting") data before temporary ("passing") data.
     // Count an edit of an existing consumer as temporary. The memory may be full of its undelivered jobs, and
     // an operator may have to fix its endpoint to get them delivered.

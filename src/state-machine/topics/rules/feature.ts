@@ -45,7 +45,7 @@ interface TopicQueries {
     byId(id: number): Topic | undefined;
   };
   /** Read access to the retained messages. `count` and `bytes` include expired messages. */
-  readonly retained: Pick<State["retained"], "count" | "bytes" | "matching" | "watch">;
+  readonly retained: Pick<State["retained"], "count" | "bytes" | "get" | "matching" | "watch">;
   readonly idempotency: { readonly size: number };
   /**
    * Topics are removed automatically when they become empty, and only the recent ones are remembered by name.
