@@ -2,10 +2,12 @@
  * Builds the alarm messages that are published under `$alarms/`. Every node must produce identical bytes, so
  * nothing here may depend on the locale or the Unicode version.
  */
-import type { FieldCondition, FieldPath } from "../../base/fields/syntax.js";
+import { isNoValue } from "../../../common/no-value.js";
+import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.js";
 import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { hashText } from "../hash.js";
 import type { Watch } from "./alarm-rule.js";
+import { unitOf } from "./units.js";
 
 /** A change in an alarm's state: "raised", or the reason why the alarm was cleared. */
 export type AlarmChange = "raised" | "ended" | "forgotten" | "removed";
@@ -81,11 +83,43 @@ function sentenceOf(watch: Watch, change: AlarmChange): string {
     if (change === "raised") return `${missing} has been missing for ${formatDuration(settings.forMs)}`;
     return `${missing} is back${watch.value === "" ? "" : `, and is ${value}`}`;
   }
-  const excess = RELATIONS[when.operator] + sanitize(when.text);
+  const excess = limitOf(watch, when);
   const isSaid = when.operator === "=";
-  if (change === "ended" || (isSaid && settings.forMs === 0)) return `${subject} is ${value}`;
-  if (settings.forMs === 0) return `${subject} is ${value}, which is ${excess}`;
-  return `${subject} has been ${excess} for ${formatDuration(settings.forMs)}${isSaid ? "" : `, and is ${value}`}`;
+  const is = watch.unusable === "" ? "is" : "was last";
+  if (change === "ended" || (isSaid && settings.forMs === 0)) return `${subject} ${is} ${value}`;
+  if (settings.forMs === 0) return `${subject} ${is} ${value}, which is ${excess}`;
+  return `${subject} has been ${excess} for ${formatDuration(settings.forMs)}${isSaid && watch.unusable === "" ? "" : `, and ${is} ${value}`}`;
+}
+
+/** Puts a comparison into words, such as "above 8". It adds the unit that is implied, if the value has another. */
+function limitOf({ rule, unit, value }: Watch, { operator, text, number }: FieldCondition): string {
+  const isImplied = number !== null && rule.criteria.unit === "" && ![unit, ""].includes(unitOf(value));
+  return RELATIONS[operator] + sanitize(isImplied && unit !== "" ? `${text} ${unit}` : text);
+}
+
+/**
+ * Describes a raised alarm with its current value and its rule's current conditions. The alarm's message, in
+ * contrast, describes the moment at which it was raised. It needs cluster version 12, which tracks the value.
+ */
+export function currentTextOf(watch: Watch, clusterVersion: number): string {
+  const { name, criteria } = watch.rule;
+  const { when, until } = criteria;
+  const topic = sanitize(shortened(watch.topic));
+  if (when === null) return `${name}: ${topic} is silent.`;
+  const field = fieldNameOf(when.path);
+  if (criteria.detectsMissing) return `${name}: ${field || "the value"} on ${topic} is missing.`;
+  const subject = `${name}: ${field === "" ? topic : `${field} on ${topic}`}`;
+  if (isNoValue(watch.unusable) && watch.unusable !== "") return `${subject} is unavailable.`;
+  const value = watch.unusable || watch.value;
+  const isMet = watch.unusable === "" ? criteria.isMetBy(value, clusterVersion, watch.unit) : null;
+  if (value === "" && isMet === null) return `${subject} has no value.`;
+  const sentence = `${subject} is ${sanitize(value) || "empty"}`;
+  if (isMet === null) return `${sentence}, which the rule cannot compare.`;
+  if (isMet) return `${sentence}${when.operator === "=" ? "" : `, which is ${limitOf(watch, when)}`}.`;
+  if (until === null) return `${sentence}.`;
+  return isSamePath(when.path, until.path)
+    ? `${sentence}, and not yet ${limitOf(watch, until)}.`
+    : `${sentence}, but ${fieldNameOf(until.path)} is not yet ${RELATIONS[until.operator]}${sanitize(until.text)}.`;
 }
 
 /** Formats the path of a payload field for use in a sentence. Returns "" for the whole payload. */

@@ -9,6 +9,7 @@
  *                  hasOrder [newestMs hasTimestamps isLate [deviceMs storedMs]]
  *                  hasField [score gapMessages gapSinceMs isGapLong hasPlaceholder]
  *                  and in version 10: takenMs
+ *                  or in version 12: hasTaken [takenMs] unusable unit hasFirstMet [takenMs isOwnTime]
  *                3 topic user count [payload]...
  *
  * The leading digit is a byte that follows the format version and says what the record holds:
@@ -31,7 +32,9 @@ const ALARM_RECORD_VERSION = 8;
 /** The format version of the record of a `Watch` that has a `ReadingOrder` or a `FieldHistory`. */
 const EXTENDED_WATCH_VERSION = 9;
 /** The format version of the record of a `Watch` that has the time of its reading. */
-export const TIMED_WATCH_VERSION = 10;
+const TIMED_WATCH_VERSION = 10;
+/** The format version of the record of a `Watch` that has an unusable value, a unit or `firstMet`. */
+export const NEWEST_WATCH_VERSION = 12;
 export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
 
 /**
@@ -57,7 +60,8 @@ export function writeKind(
 }
 
 /** Returns the oldest format version that can hold a watch. */
-function versionOf({ takenMs, order, field }: Watch): number {
+function versionOf({ takenMs, order, field, unusable, unit, firstMet }: Watch): number {
+  if (unusable !== "" || unit !== "" || firstMet !== null) return NEWEST_WATCH_VERSION;
   if (takenMs !== null) return TIMED_WATCH_VERSION;
   return order !== null || field !== null ? EXTENDED_WATCH_VERSION : ALARM_RECORD_VERSION;
 }
@@ -76,7 +80,8 @@ export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
     writer.text(item.value);
     writer.byte(Number(item.isUnreadable));
     if (version >= EXTENDED_WATCH_VERSION) writeExtension(writer, item);
-    if (item.takenMs !== null) writer.varint(item.takenMs);
+    if (version === NEWEST_WATCH_VERSION) writeValueState(writer, item);
+    else if (item.takenMs !== null) writer.varint(item.takenMs);
   } else if (item instanceof AlarmRule) {
     writeKind(writer, "rule");
     writer.text(item.name);
@@ -108,6 +113,7 @@ export interface WatchRecord extends Omit<Watch, "rule" | "previous" | "next" | 
 
 export function readWatch(number: number, reader: ByteReader, version: number): WatchRecord {
   const isExtended = version >= EXTENDED_WATCH_VERSION;
+  const isNewest = version >= NEWEST_WATCH_VERSION;
   return {
     number,
     rule: reader.varint(),
@@ -122,7 +128,10 @@ export function readWatch(number: number, reader: ByteReader, version: number): 
     lateReadingMs: isExtended && reader.flag() ? reader.varint() : null,
     order: isExtended && reader.flag() ? readOrder(reader) : null,
     field: isExtended && reader.flag() ? readField(reader) : null,
-    takenMs: version >= TIMED_WATCH_VERSION ? reader.varint() : null,
+    takenMs: (isNewest ? reader.flag() : version >= TIMED_WATCH_VERSION) ? reader.varint() : null,
+    unusable: isNewest ? reader.text() : "",
+    unit: isNewest ? reader.sharedText() : "",
+    firstMet: isNewest && reader.flag() ? { takenMs: reader.varint(), isOwnTime: reader.flag() } : null,
   };
 }
 
@@ -142,6 +151,17 @@ function writeExtension(writer: ByteWriter, { lateReadingMs, order, field }: Wat
   if (order !== null) writeOrder(writer, order);
   writer.byte(Number(field !== null));
   if (field !== null) writeField(writer, field);
+}
+
+function writeValueState(writer: ByteWriter, { takenMs, unusable, unit, firstMet }: Watch): void {
+  writer.byte(Number(takenMs !== null));
+  if (takenMs !== null) writer.varint(takenMs);
+  writer.text(unusable);
+  writer.text(unit);
+  writer.byte(Number(firstMet !== null));
+  if (firstMet === null) return;
+  writer.varint(firstMet.takenMs);
+  writer.byte(Number(firstMet.isOwnTime));
 }
 
 function writeField(writer: ByteWriter, field: FieldHistory): void {

@@ -43,8 +43,21 @@ export class Watch {
   /**
    * The value of the payload field that the alarm rule tests, such as a temperature. It comes from the
    * topic's latest message that met the alarm's condition, cleared the alarm, or could not be evaluated.
+   * From cluster version 12, it also follows the values between the thresholds of a raised alarm.
    */
   value = "";
+  /**
+   * What the device has sent in place of a value that can be compared, such as `unavailable`, or "" if its
+   * latest value was usable. This and the next two fields were added in cluster version 12.
+   */
+  unusable = "";
+  /** The unit of the topic's first value that had one. It applies to a threshold that is written without. */
+  unit = "";
+  /**
+   * In the phase "waiting", the first of the consecutive readings that meet the condition. `takenMs` is in
+   * milliseconds since 1970, and is the time of storage unless `isOwnTime` is set.
+   */
+  firstMet: { readonly takenMs: number; readonly isOwnTime: boolean } | null = null;
   /**
    * When the reading that gave `value` was taken, in milliseconds since 1970. It is `null` in the phase
    * "normal", and before cluster version 10.
@@ -182,7 +195,10 @@ export class AlarmRule {
       watch.lateReadingMs = null;
       watch.takenMs = null;
     }
-    if (phase !== "waiting") return;
+    if (phase !== "waiting") {
+      watch.firstMet = null;
+      return;
+    }
     const next = this.#successorOf(watch);
     this.#join(next === null ? this.#last : next.previous, watch);
     this.#join(watch, next);

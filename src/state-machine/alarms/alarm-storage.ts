@@ -66,7 +66,7 @@ export class AlarmStorage {
   load({ key, value }: StateRecord, uptime: Uptime): boolean {
     if (!key.startsWith("w/")) return false;
     const number = recordNumberOf("w", key);
-    const reader = openRecord(value, records.TIMED_WATCH_VERSION);
+    const reader = openRecord(value, records.NEWEST_WATCH_VERSION);
     const version = value[0] ?? 0;
     const kind = reader.oneOf(records.RECORD_KINDS);
     if (kind === "rule") this.#loadedRules.push(records.readAlarmRule(number, reader));

@@ -8,8 +8,10 @@ import { filterMatches } from "../../base/topic-names/topic-name.js";
 import {
   LATE_READINGS_SINCE,
   MISSING_FIELDS_SINCE,
+  OWN_TIMES_SINCE,
   READING_TIMES_SINCE,
   RECENT_READINGS_SINCE,
+  UNUSABLE_VALUES_SINCE,
 } from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
 import { readingTimesOf } from "../reading-times.js";
@@ -23,9 +25,11 @@ import { AlarmStorage, putItem, putUptime } from "./alarm-storage.js";
 import type { AlarmReading, AlarmSettings, LastReading } from "./commands.js";
 import { alarmRuleCost, WATCH_BYTES } from "./costs.js";
 import { Criteria, isSameKind, NO_READING, truncatedCopy } from "./criteria.js";
-import { isRecent, orderReading, UNCONFIRMED_MS } from "./late-readings.js";
+import { forgetValue, noValueWordOf, trackValue, withWord } from "./current-value.js";
+import { isRecent, isSuperseded, orderReading, UNCONFIRMED_MS } from "./late-readings.js";
 import { resetFields, trackField } from "./missing-fields.js";
 import { Outbox, type OutboxHost } from "./outbox.js";
+import { metSinceMs } from "./own-times.js";
 import { type AlarmedTopic, RuleMatcher } from "./rule-matcher.js";
 import { GRACE_MS, Uptime } from "./uptime.js";
 
@@ -121,11 +125,26 @@ export class Alarms {
     const old = rule.settings;
     const keepsWatches = isSameKind(old, settings);
     const criteria = new Criteria(settings);
-    if (!criteria.watchesSameField(rule.criteria)) resetFields(rule, this.#storage);
+    const { clusterVersion } = this.#host;
+    const hasOtherField = !criteria.watchesSameField(rule.criteria);
+    if (hasOtherField) resetFields(rule, this.#storage);
     for (const watch of rule.watches.values()) {
-      if (!keepsWatches || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
-      else if (watch.phase === "waiting" && !criteria.stillHolds(rule.criteria, watch.value))
+      if (!keepsWatches || !filterMatches(settings.filter, watch.topic)) {
+        this.forget(watch, "forgotten");
+        continue;
+      }
+      if (
+        watch.phase === "waiting" &&
+        !criteria.stillHolds(rule.criteria, watch.value, clusterVersion, watch.unit)
+      )
         this.#move(watch, "normal");
+      if (hasOtherField && criteria.compares && clusterVersion >= UNUSABLE_VALUES_SINCE)
+        forgetValue(watch, this.#storage);
+      // The readings before the last one may not meet the new condition.
+      if (watch.firstMet !== null && settings.when !== old.when) {
+        watch.firstMet = null;
+        this.touch(watch);
+      }
     }
     if (this.#rules.has(name)) this.#install(rule, -1);
     rule.settings = settings;
@@ -162,16 +181,23 @@ export class Alarms {
     const mayBeLate = !isWill && this.#host.clusterVersion >= LATE_READINGS_SINCE;
     const times = mayBeLate ? readingTimesOf(message, this.#host.calendar) : null;
     const delayed = times && delayedTimeOf(times);
-    for (const rule of this.#matcher.selector.candidates(rules, fields)) {
-      if (isWill && (rule.criteria.when === null || rule.criteria.detectsMissing)) continue;
-      const found = rule.criteria.read(message, fields, this.#host.clusterVersion);
+    const { clusterVersion } = this.#host;
+    const word = noValueWordOf(message.payload, clusterVersion);
+    for (const rule of word === "" ? this.#matcher.selector.candidates(rules, fields) : rules) {
+      const { criteria } = rule;
+      if (isWill && !criteria.compares) continue;
+      const known = rule.watches.get(topic.name);
+      const read = criteria.read(message, fields, clusterVersion, known?.unit);
+      const found = withWord(read, word, criteria, known !== undefined);
       if (found === null) continue;
-      const watch = this.#watchOf(rule, topic.name);
+      const watch = known ?? this.#watchOf(rule, topic.name);
       const tracked = isWill ? found : this.#trackField(watch, found);
       const reading = delayed ? { ...tracked, ...delayed } : tracked;
       if (times !== null && !this.#accept(watch, reading, times)) continue;
+      this.#trackValue(watch, reading);
       if (!this.#flapping.has(watch)) this.#take(watch, reading);
       else if (reading.verdict === "holds" || reading.verdict === "ends") this.#flapping.set(watch, reading);
+      if (times !== null) this.#countOwnTime(watch, reading, times);
     }
   }
 
@@ -179,16 +205,33 @@ export class Alarms {
    * Returns whether a message to `topic` could raise or clear an alarm at once. It changes no replicated
    * state, and errs on the side of true.
    */
-  mayNotify(topic: string, message: Pick<StoredMessage, "payload" | "retain">): boolean {
+  mayNotify(topic: string, message: Pick<StoredMessage, "payload" | "retain" | "properties">): boolean {
     const rules = this.#matcher.matching(topic);
     if (rules.length === 0) return false;
     const fields = this.#matcher.selector.scanner.scan(message.payload);
+    const { clusterVersion } = this.#host;
+    const hasOwnTimes = clusterVersion >= OWN_TIMES_SINCE;
+    const word = noValueWordOf(message.payload, clusterVersion);
     return rules.some(({ criteria, settings, watches }) => {
-      const verdict = criteria.read(message, fields, this.#host.clusterVersion)?.verdict;
+      const watch = watches.get(topic);
+      const read = criteria.read(message, fields, clusterVersion, watch?.unit);
+      const verdict = withWord(read, word, criteria, watch !== undefined)?.verdict;
       if (verdict === undefined) return false;
       const isSilence = criteria.when === null;
-      const watch = watches.get(topic);
+      // An earlier message of the same entry may set the unit with which this one is compared.
+      if (
+        criteria.compares &&
+        hasOwnTimes &&
+        !criteria.unit &&
+        !watch?.unit &&
+        read &&
+        criteria.unitOfReading(read)
+      )
+        return true;
       if (watch?.phase === "raised") return isSilence || verdict === "ends";
+      const mayHold = verdict === "holds" || (criteria.detectsMissing && verdict === "unreadable");
+      if (hasOwnTimes && mayHold && (message.properties.length > 0 || watch?.firstMet?.isOwnTime))
+        return true;
       return settings.forMs === 0 && (isSilence || verdict === "holds" || watch?.isUnconfirmed === true);
     });
   }
@@ -216,11 +259,12 @@ export class Alarms {
     if (watch.field === null) this.#trackField(watch, reading);
     if (isKnown && (!isCurrent || rule.criteria.when === null)) return;
     if (watch.order?.lateSince) return;
-    if (watch.order === null && isCurrent && this.#host.clusterVersion >= LATE_READINGS_SINCE) {
-      const storedMs = this.#host.calendar.dateOf(reading.sinceMs);
+    const storedMs = this.#host.calendar.dateOf(reading.sinceMs);
+    if (watch.order === null && isCurrent && this.#host.clusterVersion >= LATE_READINGS_SINCE)
       orderReading(watch, reading, { deviceMs: null, storedMs }, this.#storage);
-    }
+    if (isCurrent) this.#trackValue(watch, reading);
     if (isCurrent || rule.criteria.when === null) this.#take(watch, reading, isCurrent ? reading : undefined);
+    if (isCurrent) this.#countOwnTime(watch, reading, { deviceMs: reading.takenMs ?? null, storedMs });
   }
 
   forget(watch: Watch, change: Extract<AlarmChange, "forgotten" | "removed">): void {
@@ -380,6 +424,22 @@ export class Alarms {
       : trackField(watch, reading, timeMs, this.#storage);
   }
 
+  #trackValue(watch: Watch, reading: AlarmReading): void {
+    if (this.#host.clusterVersion >= UNUSABLE_VALUES_SINCE && watch.rule.criteria.compares)
+      trackValue(watch, reading, this.#storage);
+  }
+
+  /** Raises an alarm whose duration has passed between the own times of its readings. */
+  #countOwnTime(watch: Watch, reading: AlarmReading, times: ReadingTimes): void {
+    const { clusterVersion, calendar, timeMs } = this.#host;
+    const { settings, mutedUntilMs } = watch.rule;
+    if (clusterVersion < OWN_TIMES_SINCE || settings.forMs === 0) return;
+    const sinceMs = metSinceMs(watch, reading, times, this.#storage);
+    if (sinceMs === null || mutedUntilMs > timeMs) return;
+    watch.sinceMs = Math.min(watch.sinceMs, Math.max(0, calendar.logTimeOf(sinceMs)));
+    this.#raise(watch);
+  }
+
   /**
    * Returns whether to evaluate a reading now, which is false if it is late. A late reading that meets the
    * condition starts a timer that is longer by `UNCONFIRMED_MS`, and that the next reading stops. If that
@@ -394,6 +454,8 @@ export class Alarms {
       if (timeliness === "set-back") this.#begin(watch);
     }
     if (timeliness === "current" || timeliness === "set-back") watch.lateReadingMs = null;
+    if (timeliness === "unordered" && this.#host.clusterVersion >= UNUSABLE_VALUES_SINCE)
+      return !watch.rule.criteria.compares || !isSuperseded(watch, times);
     if (timeliness !== "late") return true;
     if (
       reading.verdict === "holds" &&
@@ -402,6 +464,7 @@ export class Alarms {
     ) {
       if (this.#flapping.has(watch)) return true;
       if (watch.phase === "normal") {
+        this.#trackValue(watch, reading);
         this.#take(watch, reading);
         watch.lateReadingMs = times.deviceMs;
         return false;
@@ -428,7 +491,7 @@ export class Alarms {
     if (verdict === "holds") watch.lateReadingMs = null;
     const { rule } = watch;
     const isSilence = rule.criteria.when === null;
-    const isUnreadable = verdict === "unreadable";
+    const isUnreadable = verdict === "unreadable" || watch.unusable !== "";
     const isRaised = watch.phase === "raised";
     const isTelling =
       verdict === "holds" || (isRaised ? verdict === "ends" : isUnreadable && watch.phase === "normal");

@@ -29,7 +29,7 @@ export function alarmRuleCost(name: string, { filter, where, when, until }: Alar
 export function watchCost(rule: string, topic: string): number {
   // Also reserve memory for one queued alarm notification per topic. All topics can need one at the same
   // moment: deleting an alarm rule queues a "cleared" notification for each of its raised alarms. Until
-  // then, this reserve covers the watch's `ReadingOrder` and `FieldHistory`, which `WATCH_BYTES` leaves out.
+  // then, this reserve covers the watch's optional parts, such as its `ReadingOrder`, which `WATCH_BYTES` leaves out.
   const unsent = WATCH_BYTES + payloadBytes(rule, topic);
   return WATCH_BYTES + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }

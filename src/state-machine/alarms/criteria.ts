@@ -21,14 +21,20 @@ import {
   isTopicFilter,
   isWildcard,
 } from "../../base/topic-names/topic-name.js";
-import { NO_VALUE_WORDS_SINCE } from "../cluster-version.js";
+import { NO_VALUE_WORDS_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
 import type { AlarmReading, AlarmSettings } from "./commands.js";
 import { ALARM_LIMITS } from "./commands.js";
+import { inUnit, unitOf } from "./units.js";
 
 export const NO_READING: AlarmReading = Object.freeze({ verdict: "none", value: "" });
 
 export const VALUE_CHARACTERS_MAX = 64;
+/**
+ * Matches Home Assistant's states for a failed sensor. Other words for no value, such as `none` and `error`,
+ * can be real states of a field that holds text.
+ */
+export const UNAVAILABLE = /^(?:unavailable|unknown)$/i;
 /**
  * The prefixes of the only system topics that an alarm rule may monitor. Other system topics can contain
  * alarm messages, directly or as dead letters. If rules could monitor those, one alarm could raise another in
@@ -53,7 +59,13 @@ export class Criteria {
   readonly where: readonly FieldCondition[];
   /** Whether the condition is `FIELD is missing`. In that case, only the path of `when` is used. */
   readonly detectsMissing: boolean;
+  /** The unit that the conditions give for the field of `when`, or "". */
+  readonly unit: string;
   readonly #hasWildcard: boolean;
+  /** Whether `until` tests another field than `when`. */
+  readonly #endsByOtherField: boolean;
+  /** The unit that each condition is written with, or "". */
+  readonly #units: ReadonlyMap<FieldCondition, string>;
 
   /**
    * Parses the conditions, and throws if one is invalid. Validate the settings with `problemOfAlarm` first.
@@ -64,6 +76,16 @@ export class Criteria {
     this.where = where.map((text) => conditionOf("where", text));
     this.when = when === "" ? null : conditionOf("when", when);
     this.until = until === "" ? null : conditionOf("until", until);
+    this.#endsByOtherField = this.when !== null && this.until !== null && !isSameField(this.when, this.until);
+    const all = [...this.where, this.when, this.until].filter((it) => it !== null);
+    this.#units = new Map(all.map((it) => [it, it.number === null ? "" : unitOf(it.text)]));
+    const ofUntil = this.until && !this.#endsByOtherField ? this.#units.get(this.until) : "";
+    this.unit = (this.when && this.#units.get(this.when)) || (ofUntil ?? "");
+  }
+
+  /** Whether the rule compares values, and does not detect silence or a missing field. */
+  get compares(): boolean {
+    return this.when !== null && !this.detectsMissing;
   }
 
   /** The paths of all payload fields that the conditions refer to. */
@@ -82,36 +104,75 @@ export class Criteria {
    * example, a reading of 35 keeps the timer running when `temp > 30` becomes `temp > 32`. Timers that detect
    * silent topics or missing fields always continue.
    */
-  stillHolds(before: Criteria, value: string): boolean {
-    const { when } = this;
-    if (when === null || this.detectsMissing) return true;
-    return this.watchesSameField(before) && evaluateCondition(comparableOf(value), when) === true;
+  stillHolds(before: Criteria, value: string, clusterVersion: number, topicUnit: string): boolean {
+    if (!this.compares) return true;
+    return this.watchesSameField(before) && this.isMetBy(value, clusterVersion, topicUnit) === true;
+  }
+
+  /** Returns whether a stored value meets `when`, or `null` if it cannot be compared. */
+  isMetBy(value: string, clusterVersion: number, topicUnit: string): boolean | null {
+    return this.when && this.#evaluate(comparableOf(value), this.when, clusterVersion, topicUnit);
+  }
+
+  /** Returns the unit in which a reading gives the field of `when`, or "". */
+  unitOfReading({ verdict, value }: AlarmReading): string {
+    return verdict === "ends" && this.#endsByOtherField ? "" : unitOf(value);
   }
 
   /**
    * Evaluates a message against the alarm rule's conditions. Returns `null` if the message is to be ignored:
-   * either it fails the rule's payload filter (`where`), or it only deletes a retained message.
+   * either it fails the rule's payload filter (`where`), or it only deletes a retained message. `topicUnit` is
+   * the unit of the topic's earlier values.
    */
   read(
     { payload, retain }: Pick<StoredMessage, "payload" | "retain">,
     fields: FieldLookup,
     clusterVersion: number,
+    topicUnit = "",
   ): AlarmReading | null {
     const { when, until } = this;
     if (retain && payload.length === 0) return null;
-    for (const condition of this.where) if (meets(fields(condition.path), condition) !== true) return null;
+    for (const condition of this.where)
+      if (!this.#selects(fields(condition.path), condition, clusterVersion)) return null;
     if (when === null) return NO_READING;
     const value = fields(when.path);
     if (this.detectsMissing) return this.#readMissing(value, clusterVersion);
-    const isMet = evaluateCondition(value, when);
+    const isMet = this.#evaluate(value, when, clusterVersion, topicUnit);
     if (isMet === true) return { verdict: "holds", value: value?.text ?? "" };
     const ending = until === null ? value : fields(until.path);
-    const isOver = until === null ? isMet === false || null : evaluateCondition(ending, until);
+    const isOver =
+      until === null ? isMet === false || null : this.#evaluate(ending, until, clusterVersion, topicUnit);
     if (isOver === true) return { verdict: "ends", value: ending?.text ?? "" };
     return {
       verdict: isMet === false ? "between" : isOver === false ? "none" : "unreadable",
       value: value?.text ?? "",
     };
+  }
+
+  /** Returns whether a value meets a `where` condition. */
+  #selects(value: Comparable | undefined, condition: FieldCondition, clusterVersion: number): boolean {
+    const isMet = meets(value, condition) === true;
+    // `RuleSelector` finds an equality by its number as written, so a conversion must not make it true.
+    if (clusterVersion < UNUSABLE_VALUES_SINCE || (condition.operator === "=" && !isMet)) return isMet;
+    return meets(inUnit(value, this.#units.get(condition) ?? ""), condition) === true;
+  }
+
+  /** Evaluates `when` or `until`. Returns `null` if the value cannot be compared. */
+  #evaluate(
+    value: Comparable | undefined,
+    condition: FieldCondition,
+    clusterVersion: number,
+    topicUnit: string,
+  ): boolean | null {
+    if (clusterVersion < UNUSABLE_VALUES_SINCE) return evaluateCondition(value, condition);
+    const isWhen = condition === this.when;
+    const implied = isWhen || !this.#endsByOtherField ? this.unit || topicUnit : "";
+    const result = evaluateCondition(inUnit(value, this.#units.get(condition) || implied), condition);
+    // A failed sensor can raise an alarm such as `state != ok`. It clears none, unless the rule names its word.
+    const mayClear = result !== isWhen && value?.number === null;
+    return mayClear && UNAVAILABLE.test(value.text ?? "") && !UNAVAILABLE.test(condition.text)
+      ? null
+      : result;
   }
 
   /**

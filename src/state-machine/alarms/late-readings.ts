@@ -46,6 +46,21 @@ export function orderReading(
   // for silence and missing fields return here too, because they watch only what arrives.
   if (verdict === "none" || verdict === "unreadable" || watch.rule.criteria.detectsMissing)
     return "unordered";
+  return recordReading(watch, verdict, times, storage);
+}
+
+/** Returns whether a reading without a usable value is older than a value that the rule has evaluated. */
+export function isSuperseded({ order }: Watch, times: ReadingTimes): boolean {
+  return order !== null && !isRecent(times) && (times.deviceMs ?? times.storedMs) < order.newestMs;
+}
+
+/** Does what `orderReading` does, for a reading whose time matters. */
+export function recordReading(
+  watch: Watch,
+  verdict: AlarmReading["verdict"],
+  times: ReadingTimes,
+  storage: AlarmStorage,
+): Timeliness {
   watch.order ??= new ReadingOrder();
   const { order } = watch;
   const staysNormal = watch.phase === "normal" && verdict !== "holds";

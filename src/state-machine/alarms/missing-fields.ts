@@ -5,10 +5,8 @@
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmStorage } from "./alarm-storage.js";
 import type { AlarmReading } from "./commands.js";
+import { UNAVAILABLE } from "./criteria.js";
 import { FieldHistory } from "./field-history.js";
-
-/** Matches Home Assistant's states for a failed sensor, which `=` and `!=` compare like any other text. */
-const UNAVAILABLE = /^(?:unavailable|unknown)$/i;
 
 /** Discards the field histories of a rule that is edited to watch another field. */
 export function resetFields(rule: AlarmRule, storage: AlarmStorage): void {

@@ -1,5 +1,5 @@
 /** Queues the messages that announce raised and cleared alarms until they are published. */
-import type { Dates } from "../stream/calendar.js";
+import type { CalendarView } from "../stream/calendar.js";
 import type { AlarmMemory } from "./alarm-memory.js";
 import { type AlarmChange, alarmPayloadOf, alarmTopicOf } from "./alarm-message.js";
 import type { UnsentAlarms } from "./alarm-records.js";
@@ -16,7 +16,7 @@ const UNSENT_PER_TOPIC_MAX = 8;
 
 export interface OutboxHost {
   readonly timeMs: number;
-  readonly calendar: Dates;
+  readonly calendar: Pick<CalendarView, "dateOf" | "logTimeOf">;
   takeSource(): number;
 }
 

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";
 import { autoClose } from "../../support/cleanup.js";
+import { receiver } from "../../support/endpoints.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
@@ -180,5 +181,32 @@ it("reading an alarm needs a grant, and even an admin cannot publish to $alarms"
   expect(await Promise.all(refused.map((call) => call.catch(({ code }) => code)))).toEqual([
     ...Array(3).fill("not_authorized"),
     ...Array(2).fill("invalid_topic"),
+  ]);
+});
+
+it("a webhook that the command line adds, or the API widens, gets each raised alarm once", async () => {
+  const { url, calls } = await receiver();
+  const topics = () => calls.map(({ body }) => JSON.parse(String(body)).topic);
+  await client.alarms.set("thaw", { filter: "thaw/+", when: "> -15" });
+  for (const topic of ["thaw/1", "thaw/2"]) await client.publish(topic, "-3");
+  await said(`consumer add thaws $alarms/thaw/thaw/1 --body payload --to ${url}`);
+  await expect.poll(topics).toEqual(["thaw/1"]);
+  await client.consumers.change("thaws", { filters: ["$alarms/thaw/#"] });
+  await expect.poll(topics).toEqual(["thaw/1", "thaw/2"]);
+  expect(await alarmsOf("thaw")).toEqual(["raised thaw/1", "raised thaw/2"]);
+});
+
+it("a rule knows its topics' units when it is edited, and shows a word for no value in place of the last value", async () => {
+  const rule = { filter: "load/+", when: "p > 1000" };
+  await client.publish("load/1", { p: "950 W" });
+  await client.publish("load/2", { p: "0.5 kW" });
+  expect((await client.alarms.set("load", rule)).warnings).toEqual([
+    expect.stringContaining("different units"),
+  ]);
+  await client.publish("load/1", { p: "1.2 kW" });
+  expect(await client.alarms.set("load", { ...rule, when: "p > 1100" })).toMatchObject({ raised: 1 });
+  await client.publish("load/1", "unavailable");
+  expect((await client.alarms.get("load")).topics).toMatchObject([
+    { state: "raised", value: "unavailable", unreadable: true, text: "load: p on load/1 is unavailable." },
   ]);
 });

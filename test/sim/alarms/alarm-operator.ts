@@ -86,6 +86,7 @@ export class AlarmOperator {
     const { readings } = await collectLastReadings(
       { broker, clock } as unknown as HttpContext,
       rule.settings,
+      rule,
     );
     const page = { kind: "watch-topics", name, revision, troubleMs: broker.state.alarms.troubleMs } as const;
     if (await this.#submit(life, { ...page, readings: readings.slice(0, 2), isLast: false }))

@@ -88,7 +88,8 @@ export class Fleet {
     await world.runUntil(world.nowMs + LATE_MS);
     const dateMs = history.machine.calendar.dateOf(history.machine.timeMs);
     const times = [4_500, 4_000, 2_500, 500, 0].map((ageMs) => dateMs - ageMs);
-    for (const sensor of this.#sensors) sensor.report(["low", "high", "high", "high", "low"], undefined, times);
+    for (const sensor of this.#sensors)
+      sensor.report(["low", "high", "high", "high", "low"], undefined, times);
     await world.runUntil(world.nowMs + RETRY_MS);
   }
 

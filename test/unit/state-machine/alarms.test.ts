@@ -10,7 +10,7 @@ import { sample } from "../../support/effort.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";
 import { readGolden } from "../golden/read-golden.js";
-import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, WARM } from "./alarm-script.js";
+import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, taken, WARM } from "./alarm-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { PLAIN, RULES } from "./greedy-commands.js";
 import { setRule } from "./retention-script.js";
@@ -350,9 +350,8 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
   (seed) => {
     const chance = new Chance(seed);
     const [running, restarting] = [new Cluster(), new Cluster()];
-    if (seed % 2 === 0)
-      for (const cluster of [running, restarting])
-        cluster.apply({ kind: "adopt-behaviour", clusterVersion: 9 });
+    const clusterVersion = [8, 9, 12][seed % 3]!;
+    for (const cluster of [running, restarting]) cluster.apply({ kind: "adopt-behaviour", clusterVersion });
     const name = () => chance.pick(["a", "b", "c"]);
     const topic = () => `${chance.pick(["d", "e"])}/${chance.whole(0, 3)}`;
     const settings = (): Partial<AlarmSettings> => ({
@@ -366,7 +365,10 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
       ]),
     });
     const commands: (() => Command)[] = [
-      ...Array(12).fill(() => reports(chance.pick([1, 4, 9, null, "é\ud800"]), topic())),
+      ...Array(12).fill(() => reports(chance.pick([1, 4, 9, null, "é\ud800", "9 W", "1 kW"]), topic())),
+      ...Array(4).fill(() =>
+        taken(chance.pick([1, 9, 9, null]), running.timeMs - chance.pick([0, 3_000, 70_000])),
+      ),
       () => set(name(), settings()),
       () => {
         const [rule, last] = [running.machine.alarms.get(name()), running.machine.topics.byName(topic())];

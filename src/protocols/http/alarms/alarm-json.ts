@@ -3,9 +3,10 @@ import * as z from "zod";
 import { formatDurationMs, readDuration } from "../../../../common/units.js";
 import { invalid } from "../../../base/errors.js";
 import type { NodeBroker } from "../../../replica/broker.js";
-import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
+import { currentTextOf, jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
+import { UNUSABLE_VALUES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { AlarmSettings } from "../../../state-machine/command.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
 import { timestamp } from "../message/envelope.js";
@@ -91,7 +92,14 @@ const watchSchema = z
       .enum(["raised", "waiting", "normal"])
       .describe("The topic's alarm state. `waiting` means that `when` is true, but not yet for long enough."),
     since: timestamp.nullable().describe("When the silence or the condition began."),
-    value: z.union([z.number(), z.string()]).nullable(),
+    value: z
+      .union([z.number(), z.string()])
+      .nullable()
+      .describe("The topic's current value, or what it has sent instead, such as `unavailable`."),
+    text: z
+      .string()
+      .optional()
+      .describe("Describes a raised alarm as it is now. It is absent before cluster version 12."),
     unreadable: z
       .boolean()
       .describe("Whether the topic's last message had no value that the rule can compare."),
@@ -140,17 +148,20 @@ export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<
   list(raised, ({ phase }) => phase === "raised");
   list(unreadable, ({ isUnreadable }) => isUnreadable);
   list(waiting, ({ phase }) => phase === "waiting");
+  const { calendar, clusterVersion } = broker.state;
+  const hasText = clusterVersion >= UNUSABLE_VALUES_SINCE;
   return {
     ...settingsJson(name, settings),
-    mutedUntil: mutedUntilMs > broker.nowMs() ? broker.state.calendar.dateOf(mutedUntilMs) : null,
+    mutedUntil: mutedUntilMs > broker.nowMs() ? calendar.dateOf(mutedUntilMs) : null,
     complete: rule.isComplete,
     ...{ watched: watches.size, raised, waiting, unreadable },
-    topics: Array.from(listed, ({ topic, phase, sinceMs, value, isUnreadable }) => ({
-      topic,
-      state: phase,
-      since: phase === "normal" ? null : broker.state.calendar.dateOf(sinceMs),
-      value: jsonValueOf(value),
-      unreadable: isUnreadable,
+    topics: Array.from(listed, (watch) => ({
+      topic: watch.topic,
+      state: watch.phase,
+      since: watch.phase === "normal" ? null : calendar.dateOf(watch.sinceMs),
+      value: jsonValueOf(watch.unusable || watch.value),
+      ...(hasText && watch.phase === "raised" && { text: currentTextOf(watch, clusterVersion) }),
+      unreadable: watch.isUnreadable,
     })),
   };
 }

@@ -7,7 +7,7 @@ import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { missingFieldOf } from "../../../base/fields/syntax.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
-import { isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
+import { Criteria, isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
 import { GRACE_MS } from "../../../state-machine/alarms/uptime.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
@@ -129,7 +129,12 @@ function warningsOf(
   const missing = missingFieldOf(settings.when);
   const advice =
     missing === null ? "Check the name of the field." : "Such a topic is ignored until it sends one.";
+  const criteria = new Criteria(settings);
+  const lacksUnit = criteria.compares && criteria.unit === "";
+  const units = new Set(found.readings.map((it) => lacksUnit && criteria.unitOfReading(it)).filter(Boolean));
   return [
+    units.size > 1 &&
+      `The topics have different units, such as ${[...units].slice(0, 2).join(" and ")}, and each is compared in its own. Write the unit after the number in the condition.`,
     topics + found.passedOver === 0 && "No topic matches yet. Each is watched from its first message on.",
     found.readings.some(({ topic, position }) => topic === settings.filter && position === 0) &&
       "This topic has had no message yet. Check its name.",
@@ -155,8 +160,9 @@ async function set(
   await submitAsAdmin(context, request, { kind: "set-alarm", name, settings });
   // Use the alarm rule as it is now stored, rather than `settings`, because a concurrent request may already
   // have replaced it.
-  const { revision, settings: current } = ruleOf(context, name);
-  const found = await collectLastReadings(context, current);
+  const rule = ruleOf(context, name);
+  const { revision } = rule;
+  const found = await collectLastReadings(context, rule.settings, rule);
   const { troubleMs } = context.broker.state.alarms;
   for (let from = 0, isLast = false; !isLast; from += PAGE_TOPICS) {
     const readings = found.readings.slice(from, from + PAGE_TOPICS);
@@ -249,7 +255,7 @@ export const alarmRoutes: readonly Route[] = [
       let found: LastReadings = { readings: [], passedOver: 0 };
       if (!isSet)
         found = await (dryRun
-          ? collectLastReadings(context, settings)
+          ? collectLastReadings(context, settings, present)
           : set(context, request, name, settings));
       const figures =
         dryRun && !isSet

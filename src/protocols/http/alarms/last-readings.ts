@@ -9,8 +9,10 @@ import { FieldScanner } from "../../../base/fields/scanner.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
-import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
-import { Criteria, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
+import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
+import type { AlarmReading } from "../../../state-machine/alarms/commands.js";
+import { Criteria, isSameKind, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
+import { noValueWordOf, withWord } from "../../../state-machine/alarms/current-value.js";
 import { LATE_READINGS_SINCE, READING_TIMES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
@@ -32,22 +34,32 @@ export interface LastReadings {
   readonly passedOver: number;
 }
 
+/** `present` is the stored rule of the same name, if any. It knows the units of the topics that it watches. */
 export async function collectLastReadings(
   { broker, clock }: HttpContext,
   settings: AlarmSettings,
+  present: AlarmRule | undefined,
 ): Promise<LastReadings> {
   const { filter, where } = settings;
   const criteria = new Criteria(settings);
   const scanner = new FieldScanner(criteria.paths);
   const withoutMessage = where.length > 0 ? null : NO_READING;
-  const skipsLate =
-    criteria.when !== null && !criteria.detectsMissing && broker.state.clusterVersion >= LATE_READINGS_SINCE;
+  const skipsLate = criteria.compares && broker.state.clusterVersion >= LATE_READINGS_SINCE;
   const hasTimes = criteria.when !== null && broker.state.clusterVersion >= READING_TIMES_SINCE;
   // A new `is missing` rule does not know which topics used to send its field. Existing rules on the same
   // field have recorded that.
   const related = criteria.detectsMissing ? rulesOfSameField(broker, criteria, where) : [];
+  const keepsWatches =
+    present && isSameKind(present.settings, settings) && criteria.watchesSameField(present.criteria);
+  const watches = keepsWatches ? present.watches : undefined;
   const readings: LastReading[] = [];
   let passedOver = 0;
+  const read = (message: StoredMessage, watch: Watch | undefined): AlarmReading | null => {
+    const { clusterVersion } = broker.state;
+    const reading = criteria.read(message, scanner.scan(message.payload), clusterVersion, watch?.unit);
+    const isWatched = watch !== undefined || !isWildcard(filter);
+    return withWord(reading, noValueWordOf(message.payload, clusterVersion), criteria, isWatched);
+  };
   const names = isWildcard(filter) ? await broker.topics.candidatesFor(filter) : [{ name: filter }];
   for (const { name } of names) {
     if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
@@ -59,16 +71,13 @@ export async function collectLastReadings(
       continue;
     const last = topic && (await lastMessage(broker, topic));
     const message = topic && last && skipsLate ? await currentReading(broker, topic, last) : last;
-    const reading =
-      message === undefined
-        ? withoutMessage
-        : criteria.read(message, scanner.scan(message.payload), broker.state.clusterVersion);
+    const reading = message === undefined ? withoutMessage : read(message, watches?.get(name));
     if (reading === null && isWildcard(filter)) {
       passedOver += Number(where.length > 0);
       continue;
     }
     const { verdict: found, value } = reading ?? NO_READING;
-    const isLost = found === "unreadable" && related.some(({ watches }) => watches.get(name)?.field);
+    const isLost = found === "unreadable" && related.some((rule) => rule.watches.get(name)?.field);
     const verdict = isLost ? "holds" : found;
     const sinceMs = (reading && message?.timestampMs) ?? broker.nowMs();
     const countedFromMs = sinceMs + broker.state.calendar.downtimeSince(sinceMs);
