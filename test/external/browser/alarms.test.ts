@@ -127,7 +127,7 @@ it("an alarm rule for a missing value can be created with the keyboard", async (
   await page.keyboard.press("Enter");
   await text("dialog h2").toBe("Saved the rule shop-t-missing");
   await client.publish("shop/cold", { t: null });
-  await text(".raised li").toContain("shop-t-missing: t on shop/cold has been missing for 1 second.");
+  await text(".raised li").toContain("shop-t-missing: t on shop/cold is missing.");
 });
 
 it.each<Record<string, string>>([{ topic: "cellar" }, { pin: "cellar#leak" }])(
@@ -245,7 +245,9 @@ it("a non-administrator sees only the alarms that their grants allow, and no rul
   await page.keyboard.press("Enter");
   await page.locator("canvas").waitFor();
   await admin.grant("ana", "$alarms/+/shop/cold");
-  await text(".raised").toMatch(/^1 alarm is raised any: t on shop\/cold is -18, which is below 0\. began/);
+  await text(".raised").toMatch(
+    /^1 alarm is raised Raised .+ ago: “any: t on shop\/cold is -18, which is below 0\.”$/,
+  );
   expect([await page.locator(".chart-foot").count(), said]).toEqual([0, []]);
   await admin.revoke("ana", "$alarms/+/shop/cold");
   await text(".raised").toBe("");

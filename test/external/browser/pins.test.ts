@@ -42,7 +42,7 @@ it("pinned charts update live, survive the Back button and appear in another bro
   await lists(PINNED, ["air co2", "door"]);
   await lists(".board h2", ["Pinned charts"]);
   await click("7 days");
-  await expect.poll(() => page.url()).toBe(`${node.url}/#/topics?range=7d&pin=air%23co2&pin=door`);
+  await expect.poll(() => page.url()).toBe(`${node.url}/#/topics?range=7d`);
   await client.publish("air", { co2: 950 });
   await lists(".tile strong", ["950", "open"]);
   await page.getByText("4 values from 400 to 950").waitFor();

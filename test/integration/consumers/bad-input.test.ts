@@ -35,8 +35,8 @@ const pull = (query: string, cause: string): Case => [
 
 const CASES: readonly Case[] = [
   ...["a%20b", "a%2Fb", "%23", "-a", "caf%C3%A9", "a%00", "n".repeat(129), ""].flatMap((name): Case[] => [
-    [`PUT /consumers/${name}`, { filters: ["a"] }, "invalid_request", "a consumer's name has 1 to 128"],
-    [`POST /consumers/${name}/pull`, undefined, "invalid_request", "a consumer's name has 1 to 128"],
+    [`PUT /consumers/${name}`, { filters: ["a"] }, "invalid_request", "a name has 1 to 128"],
+    [`POST /consumers/${name}/pull`, undefined, "invalid_request", "a name has 1 to 128"],
   ]),
   ["GET /consumers/%zz", undefined, "invalid_request", "percent-escape"],
   ...[

@@ -4,6 +4,7 @@ import { expect, it } from "vitest";
 import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
 import { parsePin } from "../../../clients/dashboard/src/pins.js";
+import { unavailableFields } from "../../../clients/dashboard/src/topic/current.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { FieldScanner } from "../../../src/base/fields/scanner.js";
 import { isConsumerName } from "../../../src/base/topic-names/topic-name.js";
@@ -57,4 +58,17 @@ it("alarm topics are not suggested as charts", () => {
   const value = { fields: [{ path: "value", value: "7", changes: true }] };
   const rows = ["$alarms/r/a", "a"].map((name) => ({ name, published: 2, value }));
   expect(suggestionsOf(rows as never, [])).toEqual(["a#value"]);
+});
+
+it.each([
+  ["plug#power", "unavailable", ["power"]],
+  ["plug", '"unknown"', [WHOLE]],
+  ["plug#power#?also=volts", '{"power":5,"volts":null}', ["volts"]],
+  ["plug#power#?where=id%3D7", "unavailable", ["power"]],
+  ["plug#power#?where=id%3D7", '{"id":8,"power":null}', []],
+  ["plug#power", '{"battery":80}', []],
+  ["plug#power", "", []],
+  ["+#power", "unavailable", []],
+])("for the chart %s, the payload %s makes %j unavailable", (pin, payload, fields) => {
+  expect(unavailableFields({ topic: "plug", payload }, parsePin(pin))).toEqual(fields);
 });

@@ -16,7 +16,7 @@ import { Prose } from "../prose.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { alarms } from "./api.js";
-import { describeRule } from "./rules.js";
+import { describeRule, stateOf } from "./rules.js";
 import { AddRule, EditRule } from "./tell-me-when.js";
 
 const TOPICS = { ofRule: 10, max: 100 } as const;
@@ -30,12 +30,12 @@ type Listed = AlarmTopic & { readonly rule: string };
  */
 type Change = (task: () => Promise<unknown>, done: string) => Promise<void>;
 
-function State({ complete, mutedUntil, raised }: Alarm): VNode {
+function State(rule: Alarm): VNode {
+  const { complete, mutedUntil } = rule;
+  const { text, look } = stateOf(rule);
   return (
     <div class="line">
-      <span class={raised > 0 ? "badge failure" : "badge alive"}>
-        {raised > 0 ? `${formatNumber(raised)} raised` : "ok"}
-      </span>
+      <span class={`badge ${look}`}>{text}</span>
       {mutedUntil !== null && <span class="badge warning">muted for {spanOf(mutedUntil - Date.now())}</span>}
       {!complete && <span class="badge warning">incomplete: set it again</span>}
     </div>

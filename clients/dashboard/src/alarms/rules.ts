@@ -3,7 +3,9 @@
  * from it.
  */
 import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
-import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
+import { formatNumber } from "../../../../common/format.js";
+import { isNoValue } from "../../../../common/no-value.js";
+import type { Alarm, AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
 import { converted } from "../factor.js";
 import { overlaps } from "../permissions.js";
 import type { ChartSpec } from "../pins.js";
@@ -78,6 +80,22 @@ export function describeRule(rule: AlarmRule): string {
   ]
     .filter(Boolean)
     .join("");
+}
+
+/** Sums up a rule's state. It is "ok" only if the rule watches a topic, and can tell that all of them are fine. */
+export function stateOf({ watched, raised, waiting, unreadable, topics }: Alarm): {
+  readonly text: string;
+  readonly look: "failure" | "warning" | "alive";
+} {
+  if (raised > 0) return { text: `${formatNumber(raised)} raised`, look: "failure" };
+  const unavailable = topics.filter((it) => it.unreadable && it.value !== null && isNoValue(it.value)).length;
+  const parts = [
+    watched === 0 && "no topics",
+    waiting > 0 && `${formatNumber(waiting)} waiting`,
+    unreadable > 0 &&
+      `${formatNumber(unreadable)} ${unavailable === unreadable ? "unavailable" : "unreadable"}`,
+  ].filter(Boolean);
+  return parts.length === 0 ? { text: "ok", look: "alive" } : { text: parts.join(", "), look: "warning" };
 }
 
 /**

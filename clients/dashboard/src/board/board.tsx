@@ -18,32 +18,20 @@ import { Tile } from "./tile.js";
 import { useSuggestions } from "./use-suggestions.js";
 
 /**
- * Marks a browser history entry whose URL lists the user's own pinned charts. It is stored in
- * `history.state`.
+ * Returns whether the user opened a link to other charts than `own`, the user's pinned charts.
  *
- * If the user pins another chart and then presses Back, the URL may list the earlier charts. Without this
- * marker, the dashboard would mistake that URL for a link to someone else's charts.
- */
-const OWN = "own pins";
-
-/**
- * Returns whether the user opened a link to someone else's charts. That is assumed if the charts listed in
- * the URL differ from `own`, the user's pinned charts.
- *
- * If the user did not open such a link, this hook writes `own` into the URL, so that the URL can be shared.
+ * A link to the user's own charts is replaced by the plain URL of the home page. A bookmark or a history entry
+ * that listed them would otherwise go stale with the next change.
  */
 function useIsShared(route: Route, own: readonly string[]): boolean {
-  const isSame = JSON.stringify(route.pins) === JSON.stringify(own);
-  const isShared = route.pins.length > 0 && !isSame && history.state !== OWN;
+  const isOwnLink = route.pins.length > 0 && JSON.stringify(route.pins) === JSON.stringify(own);
   useLayoutEffect(() => {
-    // Read the browser's current URL before writing the pinned charts into it. If it differs from `route`,
-    // the URL for which this page was rendered, the user is navigating away and it must not be overwritten.
+    // If the browser's URL differs from `route`, the user is navigating away, and it must not be overwritten.
     const now = routeOf(location.hash);
-    if (isShared || hashOf(now.view, now) !== hashOf(route.view, route)) return;
-    if (history.state !== OWN) history.replaceState(OWN, "");
-    if (!isSame) replaceHash(hashOf("topics", { ...route, pins: own }));
+    if (isOwnLink && hashOf(now.view, now) === hashOf(route.view, route))
+      replaceHash(hashOf("topics", { ...route, pins: [] }));
   });
-  return isShared;
+  return route.pins.length > 0 && !isOwnLink;
 }
 
 interface BoardProps extends ViewProps {

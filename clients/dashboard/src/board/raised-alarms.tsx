@@ -1,10 +1,13 @@
 /**
  * The list of raised alarms on the home page. It is read from retained messages, so users see only the
- * alarms that they have permission to read.
+ * alarms that they have permission to read. Such a message tells how things were when the alarm was raised, so
+ * it is quoted with its age. Administrators may ask the rules instead, and see how things are now.
  */
 import type { AlarmMessage, Identity } from "@jangada/client";
 import type { VNode } from "preact";
+import { useCallback } from "preact/hooks";
 import type { TreePage } from "../../../js/src/wire.js";
+import { alarms as rules } from "../alarms/api.js";
 import { ALARMS_PREFIX } from "../alarms/rules.js";
 import { read } from "../api.js";
 import { spanOf } from "../consumers/parts.js";
@@ -29,12 +32,17 @@ const MORE_PAGES_MAX = 4;
  */
 const VISIBLE = { min: 3, max: 8 } as const;
 
+interface RaisedAlarm extends AlarmMessage {
+  /** The `$alarms/` topic on which the alarm was published. */
+  readonly key: string;
+  readonly raisedAt: number;
+  /** The text that describes the alarm now, if it is known. */
+  readonly current: string | undefined;
+}
+
 interface Raised {
-  /**
-   * The raised alarms, starting with the newest of each rule, so that 80 silent devices do not hide a leak.
-   * `key` is the `$alarms/` topic on which the alarm was published.
-   */
-  readonly alarms: readonly (AlarmMessage & { readonly key: string })[];
+  /** The raised alarms, starting with the newest of each rule, so that 80 silent devices do not hide a leak. */
+  readonly alarms: readonly RaisedAlarm[];
   readonly visibleCount: number;
   /** The number of alarms on the first page. */
   readonly pageCount: number;
@@ -63,17 +71,31 @@ async function alarmsOfOtherRules(firstPage: readonly Stored[]): Promise<Stored[
   return found;
 }
 
-const look = (): Promise<Raised> =>
+/** Returns the current texts of raised alarms, each under its rule's filter followed by its topic. */
+async function currentTexts(): Promise<ReadonlyMap<string, string | undefined>> {
+  const all = (await rules.list(READ_MAX)) ?? [];
+  return new Map(
+    all.flatMap(({ name, topics }) =>
+      topics.map(({ topic, text }) => [`${ALARMS_PREFIX}${name}/#${topic}`, text]),
+    ),
+  );
+}
+
+const look = (isAdmin: boolean): Promise<Raised> =>
   inTurn(async () => {
     const { messages, next, nowMs } = await pagesOf(ALL)("retained", PAGE);
     const hasMore = next !== null;
     const all = [...messages, ...(hasMore ? await alarmsOfOtherRules(messages) : [])];
     all.sort((one, other) => other.timestamp - one.timestamp);
-    const rules = all.map(({ topic }) => ruleFilterOf(topic));
-    const newestOfRules = all.filter(({ topic }, at) => rules.indexOf(ruleFilterOf(topic)) === at);
+    const filters = all.map(({ topic }) => ruleFilterOf(topic));
+    const newestOfRules = all.filter(({ topic }, at) => filters.indexOf(ruleFilterOf(topic)) === at);
+    const texts = isAdmin && all.length > 0 ? await currentTexts() : undefined;
     const alarms = [...new Set([...newestOfRules, ...all])]
       .slice(0, READ_MAX)
-      .map(({ topic, payload = "" }) => ({ ...JSON.parse(payload), key: topic }));
+      .map(({ topic: key, payload = "", timestamp }): RaisedAlarm => {
+        const alarm: AlarmMessage = JSON.parse(payload);
+        return { ...alarm, key, raisedAt: timestamp, current: texts?.get(ruleFilterOf(key) + alarm.topic) };
+      });
     const visibleCount = Math.min(VISIBLE.max, Math.max(VISIBLE.min, newestOfRules.length));
     return { alarms, visibleCount, pageCount: messages.length, hasMore, nowMs };
   });
@@ -87,19 +109,25 @@ export function RaisedAlarms({ identity, linksToRules = true }: RaisedAlarmsProp
   const isAdmin = mayManage(identity);
   // Remount the list when permissions change, to discard alarms that the user may no longer read.
   const key = JSON.stringify([isAdmin, identity.read, identity.denied?.read]);
-  return mayReadTopic(identity, ALL) ? <List key={key} linksToRules={isAdmin && linksToRules} /> : null;
+  return mayReadTopic(identity, ALL) ? (
+    <List key={key} isAdmin={isAdmin} linksToRules={isAdmin && linksToRules} />
+  ) : null;
 }
 
-function List({ linksToRules }: { readonly linksToRules: boolean }): VNode | null {
-  const { result, failure } = usePolled(look);
+function List({
+  isAdmin,
+  linksToRules,
+}: Readonly<Record<"isAdmin" | "linksToRules", boolean>>): VNode | null {
+  const { result, failure } = usePolled(useCallback(() => look(isAdmin), [isAdmin]));
   if (result === null || result.alarms.length === 0) return null;
   const { alarms, visibleCount, pageCount, hasMore, nowMs } = result;
-  const items = alarms.map(({ key, text, topic, since }) => (
+  const items = alarms.map(({ key, text, current, topic, since, raisedAt }) => (
     <li key={key}>
+      {current === undefined && `Raised ${spanOf(nowMs - raisedAt)} ago: `}
       <a href={hashOf("topics", { topic })}>
-        <Prose text={text} />
+        <Prose text={current ?? `“${text}”`} />
       </a>{" "}
-      <small>began {spanOf(nowMs - since)} ago</small>
+      {current !== undefined && <small>began {spanOf(nowMs - since)} ago</small>}
     </li>
   ));
   const count = `${hasMore ? "More than " : ""}${pageCount}`;

@@ -58,10 +58,23 @@ export function Tile(props: TileProps): VNode {
   );
 }
 
+/**
+ * Returns the link to a page with a tile's chart. A filter's own page has none, so its chart opens on the page of
+ * one of its topics. That page offers only filters with one wildcard, and any other gets a board to itself.
+ */
+function linkOf(pin: string, newest: Stored | undefined, range: Range | undefined): string {
+  const subject = parsePin(pin);
+  const chart = { ...subject, range, kind: subject.kind === "reading" ? "" : subject.kind };
+  if (!hasLines(subject.topic)) return hashOf("topics", chart);
+  return newest !== undefined && subject.topic.split("+").length === 2
+    ? hashOf("topics", { ...chart, topic: newest.topic, lines: subject.topic })
+    : hashOf("topics", { pins: [pin], range });
+}
+
 function Head({ pin, chosen: range, axis, identity, newest }: TileProps & Pick<TileState, "newest">): VNode {
   const own = usePins();
   const subject = parsePin(pin);
-  const { topic, field, kind, title, where } = subject;
+  const { topic, field, title, where } = subject;
   const fields = chartedFields(subject).filter((path) => path !== WHOLE);
   // A field's name often has the device's unit, which a converted chart does not show.
   const conversion = subject.factor && subject.unit && `shown in ${subject.unit}`;
@@ -72,7 +85,7 @@ function Head({ pin, chosen: range, axis, identity, newest }: TileProps & Pick<T
   return (
     <div class="tile-head">
       <h3>
-        <a href={hashOf("topics", { ...subject, range, kind: kind === "reading" ? "" : kind })}>
+        <a href={linkOf(pin, newest, range)}>
           <bdi>{cut(title ?? topic, NAME_CHARACTERS_MAX)}</bdi>
         </a>{" "}
         {subtitle !== "" && <bdi class="field">{cut(subtitle, NAME_CHARACTERS_MAX)}</bdi>}

@@ -51,7 +51,7 @@ function routeOf(name: string, rest = "", query: Readonly<Record<string, string>
 
 function pathOf(name: string): string {
   // Reject "", "." and "..", which as URL path segments would send the request to a different route.
-  if (/^\.{0,2}$/.test(name)) throw new Error("a consumer's name begins with a letter or a digit");
+  if (/^\.{0,2}$/.test(name)) throw new Error("a name begins with a letter or a digit");
   return `consumers/${encodeURIComponent(name)}`;
 }
 

@@ -7,7 +7,7 @@ import { calendarSpan, parsePeriod, type Span } from "../periods.js";
 import { barUnitOf, type ChartSpec, hasBars, pinOf } from "../pins.js";
 import { isRelative, RANGES, type Range, shorter } from "../ranges.js";
 import { messageOf, usePolled } from "../use-polled.js";
-import { takenAt } from "./current.js";
+import { takenAt, unavailableFields } from "./current.js";
 import { Figure } from "./figure.js";
 import type { Stored } from "./pages.js";
 import { formatValue } from "./plot.js";
@@ -100,7 +100,13 @@ function Charting(props: ChartProps & { readonly range: Range }): VNode {
   const self = useRef({}).current;
   useLayoutEffect(() => axis.note(self, { opening, nowMs, firstMs }), [opening, nowMs, firstMs]);
   useLayoutEffect(() => () => axis.note(self, null), []);
+  const unavailable = useMemo(
+    () => (newest && isLive ? unavailableFields(newest, subject) : []),
+    [newest, isLive],
+  );
   const current = useMemo(() => {
+    if (newest && unavailable.length > 0 && !hasLegend(subject))
+      return { text: "Unavailable", atMs: takenAt(newest) };
     // The newest message may lie outside the period, fail the condition, or belong to any of several lines.
     // With a time field, only the node knows when the reading was taken.
     if (newest === undefined || !isLive || subject.where || subject.time || hasLegend(subject))
@@ -127,6 +133,11 @@ function Charting(props: ChartProps & { readonly range: Range }): VNode {
         nowMs={loaded === null || loaded.newestId === newest?.id ? nowMs : loaded.atMs}
         instead={data === null ? (failure ?? "…") : emptyText(range)}
       />
+      {unavailable.length > 0 && (
+        <p class="hint unavailable">
+          The device says that it has no value{hasLegend(subject) && ` for ${unavailable.join(", ")}`}.
+        </p>
+      )}
       {data !== null && failure !== null && <p class="failure">{failure}</p>}
       <Warnings
         warnings={warnings}

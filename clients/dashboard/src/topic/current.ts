@@ -1,11 +1,14 @@
 /** Finds a topic's current value, which is not its last message if that is a late reading. */
 import { parseDeviceTime } from "../../../../common/device-time.js";
+import { flattenJsonFields } from "../../../../common/fields.js";
+import { isNoValue } from "../../../../common/no-value.js";
 import {
   type ReadingTimes,
   SEARCHED_MESSAGES_MAX,
   takenAtMs,
   withoutLate,
 } from "../../../../common/reading-order.js";
+import { type ChartSpec, chartedFields } from "../pins.js";
 import { countWithin, newestPage, type ReadPage, type Stored, weightOf } from "./pages.js";
 
 /** The approximate number of payload bytes that are searched for a topic's current reading. */
@@ -19,6 +22,22 @@ function timesOf({ timestamp, userProperties = [] }: Stored): ReadingTimes {
 /** Returns when a message's reading was taken, in milliseconds since 1970. */
 export function takenAt(message: Stored): number {
   return takenAtMs(timesOf(message));
+}
+
+/** Returns the fields of a chart for which a message says that there is no value, as with `unavailable`. */
+export function unavailableFields(
+  { topic, payload = "" }: Pick<Stored, "topic" | "payload">,
+  subject: ChartSpec,
+): readonly string[] {
+  // One message does not speak for all topics of a filter. An empty one only clears the retained message.
+  if (topic !== subject.topic || payload === "") return [];
+  const fields = flattenJsonFields(payload);
+  // With a condition, the message may be about another sensor of the topic.
+  if (fields !== null && subject.where) return [];
+  return chartedFields(subject).filter((field) => {
+    const written = fields === null ? payload.trim() : fields.get(field);
+    return written !== undefined && isNoValue(written.replace(/^"(.*)"$/s, "$1"));
+  });
 }
 
 /** Fetches a topic's last message, and its two newest messages that are not late readings. */

@@ -2,13 +2,13 @@
 import * as z from "zod";
 import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
+import { isConsumerName } from "../../../base/topic-names/topic-name.js";
 import { workerCommand } from "../../../services/consumers/worker-steps.js";
 import type { Gate } from "../../../services/security/gate.js";
 import {
   type Consumer,
   mayPull,
   permissionsOfUser,
-  problemOfName,
   pullsOnlyAsReader,
 } from "../../../state-machine/consumers/consumer-view.js";
 import { accessError, assertMet } from "../access/requirement.js";
@@ -20,9 +20,11 @@ type Context = Pick<HttpContext, "broker" | "cluster" | "consumers" | "gate">;
 export const consumerParams = {
   name: z
     .string()
-    .refine((name) => problemOfName(name) === null, {
-      error: ({ input }) => problemOfName(String(input)) ?? "",
-    })
+    // The message does not say "consumer", because webhooks, notifications and bridges have such names too.
+    .refine(
+      isConsumerName,
+      "a name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit",
+    )
     .describe(
       "The consumer's name: 1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit.",
     ),
