@@ -383,6 +383,7 @@ export class Front {
       gate,
       authenticationService: this.authenticationService,
       facts: () => this.#facts(serving.fullSignal.isFull),
+      url: () => this.#url(),
     });
     this.#closers.push(stop, () => authenticator.close());
     return {
@@ -412,6 +413,13 @@ export class Front {
 
   #secure(): RunningNode["tls"] {
     return tlsFacts(this.tls, this.wired.mqtt.secureAddress, this.listener.secureAddress);
+  }
+
+  /** Prefers HTTPS, because a node with a certificate accepts plain HTTP only from its own machine by default. */
+  #url(): string | undefined {
+    if (this.addresses.http === "") return undefined;
+    const tls = this.#secure();
+    return tls ? `https://${tls.https}` : `http://${this.addresses.http}`;
   }
 
   #facts(diskFull: boolean): NodeFacts {

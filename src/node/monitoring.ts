@@ -84,6 +84,7 @@ interface Front {
   readonly tls: TlsService | null;
   readonly authenticationService: Pick<LoginService, "trouble"> | null;
   readonly facts: Monitoring["facts"];
+  readonly url: NonNullable<OverviewSources["url"]>;
 }
 
 /**
@@ -209,6 +210,7 @@ function createOverview(
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
     gate: front.gate,
+    url: front.url,
     memories: () => serving.memory.advisedUses(),
     clients: () => clientsOf(front),
     clientCount: () => front.servers.reduce((sum, server) => sum + server.clientCount, 0),

@@ -96,7 +96,7 @@ export function jobVerbs(command: "consumer" | "share", routeOf: RouteOf): JobVe
           JOB,
         ))
           await report(given, job, [
-            [job.id, job.topic, `attempts ${job.attempts}`, whenText(job), job.reason],
+            [job.id, job.topic, `attempts ${job.tries ?? job.attempts}`, whenText(job), job.reason],
           ]);
       },
 

@@ -1,9 +1,26 @@
 /** Presents a consumer to the code that lists, redrives and discards failed jobs. */
-import { type Consumer, deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
+import { limits } from "../../base/limits/limits.js";
+import {
+  type Consumer,
+  deadTopicOf,
+  isBridgeDestination,
+} from "../../state-machine/consumers/consumer-view.js";
 import { bodyBytes } from "../../state-machine/message.js";
-import type { JobQueue } from "../queues/job-queue.js";
+import type { JobQueue, PushHistory } from "../queues/job-queue.js";
 import { traceUnfinished } from "./consumer-trace.js";
 import { obstacleTo } from "./obstacles.js";
+
+function pushesOf(consumer: Consumer, number: number): PushHistory | undefined {
+  const { settings, failingSinceMs } = consumer;
+  const job = consumer.job(number);
+  if (job === undefined || settings.destination === "" || isBridgeDestination(settings.destination))
+    return undefined;
+  return {
+    // The lease counter advances once when a push starts, and once when it fails.
+    tries: Math.max(job.attempt, Math.ceil(job.lease / 2)),
+    giveUpAtMs: failingSinceMs && failingSinceMs + (settings.giveUpMs ?? limits.giveUpMs),
+  };
+}
 
 export function queueOfConsumer(consumer: Consumer): JobQueue {
   return {
@@ -15,6 +32,7 @@ export function queueOfConsumer(consumer: Consumer): JobQueue {
     awaitsRedrive: (position) => consumer.awaitsRedrive(position),
     failing: () => consumer.failing(),
     job: (number) => consumer.job(number),
+    pushesOf: (number) => pushesOf(consumer, number),
     jobAt: (position) => consumer.jobAt(position),
     openAt: (position) => [...consumer.open].find((job) => job.position === position),
     isWaiting: (message) => traceUnfinished(message, consumer) !== undefined,

@@ -42,6 +42,7 @@ import { schemaProblems } from "./health/schemas.js";
 import { StalledConsumers } from "./health/stalled-consumers.js";
 import { StoppedDelays } from "./health/stopped-delays.js";
 import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.js";
+import { MemberUrls } from "./members/member-urls.js";
 import type { ViewsByMember } from "./members/member-views.js";
 import { History, type HistorySources } from "./statistics/history.js";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.js";
@@ -51,6 +52,8 @@ import { UnreadCounter } from "./statistics/unread.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
+  /** Returns the URL on which this process listens for HTTP, or `undefined` until it does. */
+  readonly url?: () => string | undefined;
   readonly gate: Pick<Gate, "upgradeSteps" | "mayOutlive">;
   /** Asks all members for their views. Edges and workers lack it, and forward such requests to a member. */
   readonly memberViews?: () => Promise<ViewsByMember>;
@@ -87,6 +90,7 @@ export class Overview {
   readonly #stoppedDelays: StoppedDelays;
   readonly #groupEndings: GroupEndings;
   readonly #storedSteps: StoredSteps;
+  readonly #urls = new MemberUrls();
 
   constructor(sources: OverviewSources) {
     this.#sources = sources;
@@ -135,7 +139,13 @@ export class Overview {
       lastBackupAt: sections.find((section) => section.lastBackupAt)?.lastBackupAt ?? null,
       now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
-      nodes: status.members.map(({ id, role, alive }) => ({ id, role, alive, ...responseOf(id) })),
+      nodes: status.members.map(({ id, role, alive, peer }) => ({
+        id,
+        role,
+        alive,
+        url: this.#urls.of(id, peer, byNode.get(id)?.url),
+        ...responseOf(id),
+      })),
       edges: edges.map((id) => ({ id, ...responseOf(id) })),
       publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
@@ -268,6 +278,7 @@ export class Overview {
     };
     return {
       build: { version: version(), behaviour: NEWEST_CLUSTER_VERSION },
+      url: this.#sources.url?.(),
       now,
       problems: [...catchUpProblems(status), ...own],
       clients: [...new Set([...busiest, ...slowest, ...meters.slowed(ROWS)])].map(rowOf),

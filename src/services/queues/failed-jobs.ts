@@ -12,7 +12,7 @@ import type { StoredMessage } from "../../state-machine/message.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { messageAt } from "../find-message.js";
-import type { JobQueue, QueuedJob } from "./job-queue.js";
+import type { JobQueue, PushHistory, QueuedJob } from "./job-queue.js";
 
 export interface FailedJobSearch {
   readonly broker: Pick<NodeBroker, "topics" | "messages" | "eventId" | "positionOf" | "state" | "nowMs">;
@@ -29,7 +29,11 @@ export interface FailedJobSearch {
  * state. Once it has become a dead letter, `job` is `null` and `letter` is set. Both are set for a dead
  * letter that was sent back for another try. Until such a letter has a job, `isRedriven` marks it.
  */
-export type FailedJob = Original & { readonly attempts: number; readonly reason: string } & (
+export type FailedJob = Original & {
+  readonly attempts: number;
+  readonly reason: string;
+  readonly pushes?: PushHistory | undefined;
+} & (
     | { readonly job: QueuedJob; readonly letter: StoredMessage | null }
     | { readonly job: null; readonly letter: StoredMessage; readonly isRedriven: boolean }
   );
@@ -67,11 +71,12 @@ function ofLetter({ broker }: FailedJobSearch, letter: StoredMessage, isRedriven
   return { ...originalOf(letter, broker.state.calendar), job: null, letter, isRedriven, attempts, reason };
 }
 
-function ofJob({ broker }: FailedJobSearch, job: QueuedJob, message: StoredMessage): FailedJob {
+function ofJob({ broker, queue }: FailedJobSearch, job: QueuedJob, message: StoredMessage): FailedJob {
   const { attempt: attempts, reason } = job;
+  const pushes = queue().pushesOf?.(job.number);
   return job.isRedriven
-    ? { ...originalOf(message, broker.state.calendar), job, letter: message, attempts, reason }
-    : { message, id: broker.eventId(message.position), job, letter: null, attempts, reason };
+    ? { ...originalOf(message, broker.state.calendar), job, letter: message, attempts, reason, pushes }
+    : { message, id: broker.eventId(message.position), job, letter: null, attempts, reason, pushes };
 }
 
 /**

@@ -16,6 +16,14 @@ export interface QueuedJob {
   readonly dueMs: number;
 }
 
+/** What a webhook adds to a failing job, because it does not count attempts while its endpoint rejects every message. */
+export interface PushHistory {
+  /** The number of times that the job was handed to the webhook, including those that used no attempt. */
+  readonly tries: number;
+  /** The earliest time at which the outage makes the job a dead letter, or 0 if it is not part of an outage. */
+  readonly giveUpAtMs: number;
+}
+
 export type JobAction = "redrive" | "discard";
 
 /** A stored dead letter, with the name and the id of its original message's topic. */
@@ -41,6 +49,8 @@ export interface JobQueue {
   /** Yields the unfinished jobs that have failed, in order of their numbers. */
   failing(): Iterable<QueuedJob>;
   job(number: number): QueuedJob | undefined;
+  /** Returns `undefined` unless the queue is a webhook that has this job. */
+  pushesOf?(number: number): PushHistory | undefined;
   jobAt(position: number): QueuedJob | undefined;
   /** Returns the job for the message at `position`, if a worker has it. */
   openAt(position: number): QueuedJob | undefined;

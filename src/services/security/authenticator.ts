@@ -2,6 +2,7 @@
  * Authenticates clients: recognizes passwords, tokens, certificates, cookies and the local admin secret, and
  * resolves each to an identity. `Gate` then decides whether that identity is allowed in.
  */
+
 import { ANONYMOUS_IDENTITY, type Identity, LOCAL_IDENTITY } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
@@ -12,7 +13,7 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { certificateIdentity } from "./client-certificate.js";
 import { readCookie, writeCookie } from "./cookies.js";
-import type { Authenticator, Credentials, TokenListener, Withdrawals } from "./credentials.js";
+import type { Authenticator, Credentials, KeyFailure, TokenListener, Withdrawals } from "./credentials.js";
 import { GroupDigests } from "./group-digests.js";
 import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
@@ -94,6 +95,10 @@ class NodeAuthenticator implements OwnAuthenticator {
 
   get withdrawals(): Withdrawals {
     return this.#tokens;
+  }
+
+  keyFailures(): Promise<KeyFailure[]> {
+    return this.#tokens.keyFailures();
   }
 
   onToken(listener: TokenListener): void {

@@ -49,7 +49,16 @@ export interface Withdrawals {
   onWithdrawal(listener: AccessListener): void;
 }
 
+/** An issuer whose JWKS URL gave no usable key at the last fetch. */
+export interface KeyFailure {
+  readonly issuer: string;
+  readonly reason: string;
+  /** Whether the keys of an earlier fetch are still in use. */
+  readonly hasKeys: boolean;
+}
+
 export interface Authenticator {
+  keyFailures?(): Promise<KeyFailure[]>;
   readonly withdrawals?: Withdrawals;
   /** Whether an external login service checks the credentials that the cluster does not manage itself. */
   readonly hasService?: boolean;

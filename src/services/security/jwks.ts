@@ -39,6 +39,7 @@ export class Jwks {
   #goneSinceMs: number | null = null;
   #cancelNext: Cancel | null = null;
   #isClosed = false;
+  #failure: string | null = null;
 
   constructor(options: JwksOptions) {
     this.#options = options;
@@ -49,6 +50,11 @@ export class Jwks {
    */
   get keys(): readonly TokenKey[] {
     return this.#ageMs(this.#fetchedAtMs) < jwksOutageMs ? (this.#keys ?? []) : [];
+  }
+
+  /** Why the last fetch gave no usable key, or `null` if it gave one. */
+  get failure(): string | null {
+    return this.#failure;
   }
 
   get isDown(): boolean {
@@ -110,7 +116,8 @@ export class Jwks {
     } catch (thrown) {
       this.#failedAtMs = clock.monotonicMs();
       const cause: NodeJS.ErrnoException = asError(late.signal.reason ?? thrown);
-      onFailure(cause.message || String(cause.code));
+      this.#failure = cause.message || String(cause.code);
+      onFailure(this.#failure);
     } finally {
       cancel();
       this.#fetching = null;
@@ -142,6 +149,7 @@ export class Jwks {
     this.#fetchedAtMs = clock.monotonicMs();
     this.#failedAtMs = NEVER;
     this.#goneSinceMs = null;
+    this.#failure = problem;
     this.#replace(keys);
     if (problem !== null) onFailure(`${problem}; the issuer's tokens are refused`);
     else if (listed.length > issuerKeysMax)
@@ -154,6 +162,7 @@ export class Jwks {
    */
   #takeGone(status: number): void {
     const { clock, onFailure } = this.#options;
+    this.#failure = `status ${status}`;
     this.#fetchedAtMs = NEVER;
     this.#failedAtMs = clock.monotonicMs();
     this.#goneSinceMs ??= this.#failedAtMs;

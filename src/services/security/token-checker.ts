@@ -1,6 +1,7 @@
 /**
  * Verifies JSON Web Tokens against the configured issuers. A verified token is cached while its key is valid.
  */
+
 import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -14,7 +15,7 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import type { AccessListener } from "../../replica/broker.js";
 import { createAuthCache } from "./auth-cache.js";
 import { AuthenticationQueue } from "./authentication-queue.js";
-import type { TokenListener } from "./credentials.js";
+import type { KeyFailure, TokenListener } from "./credentials.js";
 import { sourceOf } from "./guess-limiter.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
@@ -140,6 +141,16 @@ export class TokenChecker {
     if (keyId === undefined) return null;
     const source = this.#signer(issuer)?.source;
     return source?.refresh() ?? (source?.hasWithdrawn(keyId) ? source.recheckAccess() : null);
+  }
+
+  /** Fetches the keys of all issuers, as often as logins would at most, and returns the issuers for which that fails. */
+  async keyFailures(): Promise<KeyFailure[]> {
+    const check = async ({ name: issuer }: { readonly name: string }): Promise<KeyFailure[]> => {
+      const source = this.#signer(issuer)?.source;
+      await source?.refresh();
+      return source?.failure ? [{ issuer, reason: source.failure, hasKeys: source.keys.length > 0 }] : [];
+    };
+    return (await Promise.all([...this.#rules().issuers()].map(check))).flat();
   }
 
   isWithdrawn({ issuer, keyId }: Identity): boolean {
@@ -288,6 +299,7 @@ export class TokenChecker {
       return {
         keys: usableKeys(keys, algorithms).keys,
         isDown: false,
+        failure: null,
         refresh: () => null,
         recheckAccess: () => null,
         hasWithdrawn: () => false,

@@ -111,6 +111,8 @@ export interface Consumer {
    * not down.
    */
   readonly downSinceMs: number;
+  /** Since when the endpoint has rejected every push, on the same clock, or 0. The time to give up counts from it. */
+  readonly failingSinceMs: number;
   /** A bridge's connection to the remote broker, or `null` while it is disconnected. */
   readonly link: { readonly sinceMs: number; readonly protocol: string } | null;
   readonly lastError: { readonly message: string; readonly atMs: number } | null;

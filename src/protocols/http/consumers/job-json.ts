@@ -22,7 +22,19 @@ export const jobSchema = z
       .describe(
         "The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down.",
       ),
-    attempts: z.int().min(0),
+    attempts: z.int().min(0).describe("The number of attempts that count towards `maxAttempts`."),
+    tries: z
+      .int()
+      .min(0)
+      .optional()
+      .describe(
+        "For a webhook's failing job, all attempts, including those during an outage. Repeats while the endpoint is unreachable or returns 429 count as one.",
+      ),
+    giveUpAt: timestamp
+      .optional()
+      .describe(
+        "While a webhook's endpoint rejects every message, the earliest time at which that makes this job a dead letter.",
+      ),
     reason: z.string().describe("The reason for the job's most recent failure."),
     nextAttemptAt: timestamp.nullable().describe("When the job's retry backoff ends."),
     diedAt: timestamp.nullable(),
@@ -64,13 +76,15 @@ export function jobJson(
   found: FailedJob,
   withPublisher = false,
 ): JobJson {
-  const { id, message, job, letter, attempts, reason } = found;
+  const { id, message, job, letter, attempts, reason, pushes } = found;
   return {
     id,
     letterId: letter && broker.eventId(letter.position),
     topic: message.topic.name,
     state: stateOf(found),
     attempts,
+    ...(pushes && { tries: pushes.tries }),
+    ...(pushes?.giveUpAtMs && { giveUpAt: broker.state.calendar.dateOf(pushes.giveUpAtMs) }),
     reason,
     nextAttemptAt: job?.state === "resting" ? broker.state.calendar.dateOf(job.dueMs) : null,
     diedAt:

@@ -9,6 +9,7 @@ import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../administrati
 import { assertNoLockout, forceFlag } from "../administration/lockout.js";
 import { warningsOf } from "../administration/rule-checks.js";
 import type { HttpContext } from "../context.js";
+import { flag } from "../request/query.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const issuerSchema = z
@@ -69,6 +70,16 @@ const issuerSchema = z
   })
   .meta({ id: "Issuer" });
 
+const keyFailuresSchema = z
+  .array(
+    z.object({
+      issuer: z.string(),
+      reason: z.string(),
+      hasKeys: z.boolean().describe("Whether the node still uses the keys of an earlier fetch."),
+    }),
+  )
+  .describe("The issuers whose `jwksUrl` gave this node no usable key at the last fetch.");
+
 const { shape } = issuerSchema;
 const issuerChange = z
   .strictObject({
@@ -113,13 +124,23 @@ export const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Lists the trusted token (JWT) issuers",
     requires: "admin",
+    query: {
+      checkKeys: flag.describe(
+        "Makes this node fetch the issuers' keys if they are stale, and adds `keyFailures`.",
+      ),
+    },
     response: {
       status: 200,
       description: "The issuers, without their HMAC secrets.",
-      body: z.object({ issuers: z.array(issuerSchema) }).meta({ id: "IssuerList" }),
+      body: z
+        .object({ issuers: z.array(issuerSchema), keyFailures: keyFailuresSchema.optional() })
+        .meta({ id: "IssuerList" }),
     },
     errors: READ_ERRORS,
-    handle: (_call, { broker }) => ({ issuers: issuerRows(broker.state.access) }),
+    async handle({ query }, { broker, gate }) {
+      const keyFailures = query.checkKeys ? await gate.authenticator.keyFailures?.() : undefined;
+      return { issuers: issuerRows(broker.state.access), ...(keyFailures && { keyFailures }) };
+    },
   }),
 
   route({

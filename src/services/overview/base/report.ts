@@ -78,6 +78,8 @@ const build = z
 
 const nodeReport = z.object({
   build,
+  /** The URL on which the process listens for HTTP. Releases up to 1.3 omit it. */
+  url: z.string().optional(),
   now: point,
   problems: z.array(problem),
   /** The node's clients with the most traffic, and those with the most undelivered messages. */
@@ -153,6 +155,12 @@ const overview = z.object({
       role: z.string(),
       alive: z.boolean(),
       build,
+      url: z
+        .string()
+        .optional()
+        .describe(
+          "The member's base URL, without regard to proxies and port mappings. Omitted until the member has reported it to this node.",
+        ),
       now: point
         .nullable()
         .describe(
