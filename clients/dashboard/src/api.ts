@@ -3,6 +3,7 @@
 import { Jangada, JangadaError } from "@jangada/client";
 import type * as Api from "../../js/src/wire.js";
 import type { MqttEndpoint } from "./command-lines.js";
+import { NO_RESPONSE } from "./wording.js";
 
 /** The node's base URL. It is derived from the page's URL, because a reverse proxy may add a path prefix. */
 export const HOME = new URL(".", document.baseURI);
@@ -53,7 +54,7 @@ export async function request(
   const json =
     body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
   const response = await fetch(new URL(path, HOME), { method, signal, ...json }).catch((cause: unknown) => {
-    throw new JangadaError("unreachable", "the node does not respond", { cause });
+    throw new JangadaError("unreachable", NO_RESPONSE, { cause });
   });
   if (response.ok) return response;
   const problem: Partial<Api.Problem> = await response.json().catch(() => ({}));

@@ -43,7 +43,7 @@ export function Members({ nodes, mayAct }: MembersProps): VNode {
             {result.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
             <Grid
               caption="Members"
-              columns={columnsFor(mayAct, columnsOf(result, nodes, lead))}
+              columns={columnsFor(mayAct, columnsOf(result, failure === null, nodes, lead))}
               rows={result.members}
               keyOf={({ id }) => id}
               empty="This node knows of no member."
@@ -147,7 +147,8 @@ const WORKERS: Column<Member> = {
 };
 
 function columnsOf(
-  { commitIndex, knowsAll, members, nodeId }: ClusterStatus,
+  { commitIndex, knowsAll, leaderId, members, nodeId }: ClusterStatus,
+  isCurrent: boolean,
   nodes: NodeStatistics,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
@@ -170,7 +171,9 @@ function columnsOf(
     {
       name: "State",
       cell: ({ alive, catchUp }) =>
-        catchUp ? (
+        !isCurrent ? (
+          "unknown"
+        ) : catchUp ? (
           <span class="warning">catching up</span>
         ) : (
           <span class={alive ? "alive" : "failure"}>{alive ? "alive" : "unreachable"}</span>
@@ -189,8 +192,8 @@ function columnsOf(
     {
       name: "Actions",
       cell: ({ id, role, alive }) =>
-        role === "voter" && alive ? (
-          <button type="button" aria-label={`Make node ${id} the leader`} onClick={() => lead(id)}>
+        isCurrent && leaderId !== "" && role === "voter" && alive ? (
+          <button type="button" aria-label={`Make leader: node ${id}`} onClick={() => lead(id)}>
             Make leader
           </button>
         ) : null,

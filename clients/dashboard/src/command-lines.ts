@@ -136,3 +136,7 @@ export function jangadaLine(home: URL, words: string, user: string | null): stri
   const credentials = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
   return `npx jangada ${words}${url}${credentials}`;
 }
+
+/** Returns whether a host name or address leads only to the machine on which it is used. */
+export const isLoopback = (host: string): boolean =>
+  /^(?:localhost|.*\.localhost|127\.[\d.]+|0\.0\.0\.0|\[?::1?\]?)$/.test(host);

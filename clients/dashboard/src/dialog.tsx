@@ -2,6 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { copy } from "./commands.js";
+import { noteAction } from "./double-click.js";
 import { Form, type FormProps } from "./form.js";
 import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
@@ -15,13 +16,20 @@ interface DialogProps {
 
 export function Dialog({ title, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => {
+    noteAction();
+    dialog.current?.showModal();
+  }, []);
+  const close = (): void => {
+    noteAction();
+    dialog.current?.close();
+  };
   return (
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
       <h2>
         <Prose text={title} />
       </h2>
-      {children(() => dialog.current?.close())}
+      {children(close)}
     </dialog>
   );
 }

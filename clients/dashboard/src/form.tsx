@@ -4,8 +4,10 @@
  */
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { noteAction } from "./double-click.js";
 import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
+import { withFieldLabel } from "./wording.js";
 
 /** Returns the value of the named form field, or "" for an unchecked checkbox. */
 export type Values = (name: string) => string;
@@ -13,6 +15,12 @@ export type Values = (name: string) => string;
 export function valuesOf(form: HTMLFormElement): Values {
   const given = new FormData(form);
   return (name) => String(given.get(name) ?? "");
+}
+
+/** Returns the label of a form's field without a remark such as "(optional)", or "" if there is no such field. */
+function labelOf(form: HTMLFormElement, name: string): string {
+  const label = form.querySelector(`[name="${name}"]`)?.closest("label");
+  return (label?.firstChild?.textContent ?? "").replace(/ \(.*\)$/, "");
 }
 
 /** The error that makes a form show its reasons with a checkbox, instead of carrying out a change. */
@@ -65,13 +73,15 @@ export function Form({
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isBusy || form.current === null) return;
-    const values = valuesOf(form.current);
+    noteAction();
+    const { current } = form;
+    const values = valuesOf(current);
     setIsBusy(true);
     setFailure(null);
     try {
       await onSubmit(values);
     } catch (error) {
-      setFailure(messageOf(error));
+      setFailure(withFieldLabel(messageOf(error), (name) => labelOf(current, name)));
       if (error instanceof NeedsConfirmation) setUnconfirmed(error.change);
     }
     setIsBusy(false);

@@ -30,7 +30,8 @@ interface Sorting {
 export interface GridProps<Row> {
   readonly caption: string;
   readonly columns: readonly Column<NoInfer<Row>>[];
-  readonly rows: readonly Row[];
+  /** The rows, or `undefined` while the node has not answered. The table then does not claim to be empty. */
+  readonly rows: readonly Row[] | undefined;
   readonly keyOf: (row: Row) => string;
   /** The text to show when there are no rows. */
   readonly empty: string;
@@ -67,13 +68,13 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
   const body = useRef<HTMLTableSectionElement>(null);
   const frame = useRef<HTMLDivElement>(null);
   const isStacked = useIsTooNarrow(frame);
-  const shown = useRef(rows);
+  const shown = useRef(rows ?? []);
   // Moving a table row in the DOM would close its dialog and drop its keyboard focus. So do not update the
   // rows while a dialog is open, and do not reorder them while one has the focus.
   if (!body.current?.querySelector("dialog[open]")) {
     shown.current = body.current?.querySelector(":focus-visible")
-      ? inOrderOf(shown.current, rows, keyOf)
-      : rows;
+      ? inOrderOf(shown.current, rows ?? [], keyOf)
+      : (rows ?? []);
   }
   return (
     <>
@@ -102,7 +103,7 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
             {shown.current.length === 0 && (
               <tr>
                 <td colSpan={columns.length}>
-                  <p class="empty">{empty}</p>
+                  <p class="empty">{rows === undefined ? "…" : empty}</p>
                 </td>
               </tr>
             )}

@@ -4,6 +4,7 @@
  */
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ignoreRepeatedClicks, noteAction } from "./double-click.js";
 import { Prose } from "./prose.js";
 import { Unchanged } from "./unchanged.js";
 import { messageOf, untilVisible } from "./use-polled.js";
@@ -48,8 +49,10 @@ export function Notice({ user, children }: NoticeProps): VNode {
     addEventListener("hashchange", clearFailure);
     return () => removeEventListener("hashchange", clearFailure);
   }, []);
+  useLayoutEffect(ignoreRepeatedClicks, []);
   const close = useCallback(() => setWord(null), []);
   const runAction = useCallback<RunAction>(async (task, done) => {
+    noteAction();
     try {
       const result = await task();
       const text = result instanceof Unchanged ? result.text : done;

@@ -73,6 +73,10 @@ export const mayReadTopic = (identity: Identity, topic: string): boolean => may(
 
 export const mayWriteTopic = (identity: Identity, topic: string): boolean => may(identity, "write", topic);
 
+/** Returns whether the user may read and write in the chat's first room. */
+export const mayChat = (identity: Identity): boolean =>
+  mayReadTopic(identity, "chat/lobby/said") && mayWriteTopic(identity, "chat/lobby/said");
+
 /** Returns whether the user is anonymous and has no permissions, and so must log in to do anything. */
 export const needsLogin = ({ open, user, read, write }: Identity): boolean =>
   !open && user === null && read.length + write.length === 0;

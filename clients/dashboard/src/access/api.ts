@@ -66,6 +66,9 @@ export const access = {
   limit: (to: string, limits: Limits): Promise<Api.ChangedLimits> => call("PATCH", "limits", { to }, limits),
   usage: (): Promise<Api.UsageList> => call("GET", "usage"),
   issuers: (): Promise<Api.IssuerList> => call("GET", "issuers"),
+  /** Makes the node fetch the keys of the issuers that have a JWKS URL, and resolves with those that fail. */
+  keyFailures: async (): Promise<NonNullable<Api.IssuerList["keyFailures"]>> =>
+    (await call<Api.IssuerList>("GET", "issuers", { checkKeys: "true" })).keyFailures ?? [],
   setIssuer: (name: string, settings: object, force: boolean): Promise<Api.TrustedIssuer> =>
     call("PUT", "issuers", named(name, force), settings),
   changeIssuer: (name: string, change: Api.IssuerChange): Promise<Api.TrustedIssuer> =>

@@ -46,9 +46,9 @@ export function DenyRules({ search }: { readonly search: string }): VNode {
         key={search}
         caption="Deny rules"
         columns={[...RULE_COLUMNS, { name: "Actions", cell: remove }]}
-        rows={result?.deny.filter(({ to, filter }) => isFound(search, to, filter)) ?? []}
+        rows={result?.deny.filter(({ to, filter }) => isFound(search, to, filter))}
         keyOf={keyOfRule}
-        empty={result === null ? "…" : "No deny rule was found."}
+        empty="No deny rule was found."
       />
     </>
   );

@@ -1,13 +1,12 @@
 /** The requests that add a device: its grants and its user. */
 
 import { HOME, node } from "../api.js";
-import { mqttAddressOf } from "../command-lines.js";
+import { isLoopback, mqttAddressOf } from "../command-lines.js";
 import { access } from "./api.js";
 import { type DeviceType, grantsOf } from "./device-types.js";
 
 /** Matches a name that is valid both as a user name and as one level of a topic. */
 const NAME = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
-const LOOPBACK = /^(?:localhost|.*\.localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/;
 
 interface NewDevice {
   readonly name: string;
@@ -63,6 +62,6 @@ export async function addDevice(device: NewDevice): Promise<AddedDevice> {
     name,
     instructions: `${type.instructions}${address.isTls ? " This port needs TLS." : ""}`,
     settings: type.settings({ ...address, user: name, password }),
-    warnings: LOOPBACK.test(address.host) ? [localOnly] : [],
+    warnings: isLoopback(address.host) ? [localOnly] : [],
   };
 }

@@ -45,9 +45,9 @@ export function Grants(): VNode {
         key={search}
         caption="Grants"
         columns={[...RULE_COLUMNS, { name: "Actions", cell: revoke }]}
-        rows={result?.grants.filter(({ to, filter }) => isFound(search, to, filter)) ?? []}
+        rows={result?.grants.filter(({ to, filter }) => isFound(search, to, filter))}
         keyOf={keyOfRule}
-        empty={result === null ? "…" : "No grant was found. Without one, only @admins may read and write."}
+        empty="No grant was found. Without one, only @admins may read and write."
       />
       <DenyRules search={search} />
     </>
@@ -91,11 +91,11 @@ function GrantsOf({ name, groups, blocked, hasPassword }: User): VNode {
       <PagedGrid
         caption="Grants"
         columns={RULE_COLUMNS}
-        rows={result?.grants.filter(({ to }) => subjects.has(to)) ?? []}
+        rows={result?.grants.filter(({ to }) => subjects.has(to))}
         keyOf={keyOfRule}
-        empty={failure ?? (result === null ? "…" : "There is none.")}
+        empty="There is none."
       />
-      {denyRules.failure !== null && <p class="failure">{denyRules.failure}</p>}
+      {(failure ?? denyRules.failure) !== null && <p class="failure">{failure ?? denyRules.failure}</p>}
       <RuleTable
         caption="Deny rules"
         rules={denyRules.result?.deny.filter(({ to }) => subjects.has(to)) ?? []}

@@ -6,12 +6,15 @@ import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
 import { Name } from "../name.js";
+import { Prose } from "../prose.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Issuer } from "./api.js";
 import { keysIn, wordsIn } from "./input.js";
 import { unlessLockedOut } from "./lockout.js";
 import { useChanges } from "./parts.js";
 import { Warnings } from "./rule-parts.js";
+
+const KEYS_INTERVAL_MS = 10_000;
 
 const DELAYED = {
   "": "until the token expires",
@@ -68,13 +71,18 @@ function claimsOf({ userClaim = "sub", groupsClaim, grantsClaim, userPrefix }: I
 export function Issuers(): VNode {
   const { result, failure, refresh } = usePolled(access.issuers, 5_000);
   const [warnings, setWarnings] = useState<readonly string[]>([]);
-  const { act, notify } = useChanges(refresh);
+  // This is a request of its own, so that a slow JWKS URL does not hold up the list.
+  const keys = usePolled(access.keyFailures, KEYS_INTERVAL_MS);
+  const { act, notify } = useChanges(() => {
+    refresh();
+    keys.refresh();
+  });
   const set = async (value: Values): Promise<void> => {
     const name = value("name").trim();
     const settings = settingsIn(value);
     const response = await unlessLockedOut(value, name, (force) => access.setIssuer(name, settings, force));
     setWarnings(response.warnings ?? []);
-    await notify(`tokens of ${name} are accepted`);
+    await notify(`saved the issuer ${name}`);
   };
   const actions = (issuer: Issuer): VNode => {
     const { name, adminGroup } = issuer;
@@ -158,13 +166,20 @@ export function Issuers(): VNode {
         </FormButton>
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
+      {keys.result?.map(({ issuer, reason, hasKeys }) => (
+        <p key={issuer} class="failure" role="alert">
+          <Prose
+            text={`The JWKS URL of ${issuer} fails: ${reason}. ${hasKeys ? "The node still uses the keys that it fetched earlier." : "Its tokens are refused."}`}
+          />
+        </p>
+      ))}
       <Warnings warnings={warnings} />
       <Grid
         caption="Issuers"
         columns={columns}
-        rows={result?.issuers ?? []}
+        rows={result?.issuers}
         keyOf={({ name }) => name}
-        empty={result === null ? "…" : "There is none, so every token is refused."}
+        empty="There is none, so every token is refused."
       />
     </>
   );

@@ -103,9 +103,9 @@ export function UserLimits(): VNode {
         key={search}
         caption="Limits for each user on each node"
         columns={columns}
-        rows={result?.limits.filter(({ to }) => isFound(search, to)) ?? []}
+        rows={result?.limits.filter(({ to }) => isFound(search, to))}
         keyOf={({ to }) => to}
-        empty={result === null ? "…" : "No limit was found."}
+        empty="No limit was found."
       />
       <UsageHere {...usage} search={search} />
     </>
@@ -142,7 +142,7 @@ function UsageHere({
   result,
   failure,
 }: { readonly search: string } & Polled<{ users: readonly Usage[] }>): VNode {
-  const rows = (result?.users ?? [])
+  const rows = result?.users
     .filter(({ user }) => isFound(search, user))
     .sort(
       (one, other) =>
@@ -157,7 +157,7 @@ function UsageHere({
         columns={USAGE_COLUMNS}
         rows={rows}
         keyOf={({ user }) => user}
-        empty={result === null ? "…" : "No user was found on this node."}
+        empty="No user was found on this node."
       />
     </>
   );

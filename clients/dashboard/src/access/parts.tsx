@@ -99,14 +99,14 @@ export function Pager({ page, hasNext, onTurn }: PagerProps): VNode | null {
 
 export function PagedGrid<Row>({ rows, caption, ...grid }: GridProps<Row>): VNode {
   const [asked, setPage] = useState(0);
-  const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
+  const last = Math.max(0, Math.ceil((rows?.length ?? 0) / PAGE_ROWS) - 1);
   const page = Math.min(asked, last);
   return (
     <>
       <Grid
         {...grid}
-        caption={`${caption} (${formatNumber(rows.length)})`}
-        rows={rows.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS)}
+        caption={rows === undefined ? caption : `${caption} (${formatNumber(rows.length)})`}
+        rows={rows?.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS)}
       />
       <Pager page={page} hasNext={page < last} onTurn={setPage} />
     </>

@@ -147,9 +147,9 @@ function RevokedCertificates(): VNode {
       <Grid
         caption="Revoked certificates"
         columns={columns}
-        rows={page?.certificates ?? []}
+        rows={page?.certificates}
         keyOf={({ issuer, serial }) => JSON.stringify([issuer, serial])}
-        empty={page === null ? "…" : "No certificate is revoked."}
+        empty="No certificate is revoked."
       />
       {pager}
     </>
@@ -193,9 +193,9 @@ function RevokedTokens(): VNode {
       <Grid
         caption="Revoked tokens"
         columns={columns}
-        rows={page?.revocations ?? []}
+        rows={page?.revocations}
         keyOf={({ issuer, user, id }) => JSON.stringify([issuer, user, id])}
-        empty={page === null ? "…" : "No token is revoked."}
+        empty="No token is revoked."
       />
       {pager}
     </>

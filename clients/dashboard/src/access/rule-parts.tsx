@@ -4,6 +4,7 @@ import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
 import { Name } from "../name.js";
 import { Prose } from "../prose.js";
+import { inPageWords } from "../wording.js";
 import type { DenyRule, Grant } from "./api.js";
 import { PagedGrid } from "./parts.js";
 
@@ -71,7 +72,7 @@ export function Warnings({ warnings }: { readonly warnings: readonly string[] })
     <>
       {warnings.map((warning) => (
         <p key={warning} class="warning" role="alert">
-          <Prose text={warning} />
+          <Prose text={inPageWords(warning)} />
         </p>
       ))}
     </>

@@ -68,9 +68,9 @@ export function Users({ me }: { readonly me: string | null }): VNode {
       <Grid
         caption="Users by name"
         columns={columns}
-        rows={result?.users ?? []}
+        rows={result?.users}
         keyOf={({ name }) => name}
-        empty={result === null ? "…" : "No user was found."}
+        empty="No user was found."
       />
       <Pager page={afters.length} hasNext={next !== null} onTurn={turn} />
       {changed?.password !== undefined && (
@@ -180,7 +180,7 @@ function Actions({
       )}
       <ConfirmButton
         label="Remove"
-        question={`Remove ${name}, with grants, limits and sessions?${warning}`}
+        question={`Remove ${name}, with grants, limits and sessions? Any deny rules for this name stay, and apply to a new user of that name.${warning}`}
         removing={{ user: name }}
         onConfirm={() => act(() => access.removeUser(name, isMe).then(onWarnings), `removed ${name}`)}
       />

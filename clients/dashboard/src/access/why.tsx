@@ -14,8 +14,8 @@ export function Why(): VNode {
     const question = {
       user: value("user").trim(),
       right: value("right"),
-      topic: value("topic"),
-      clientId: value("clientId"),
+      topic: value("topic").trim(),
+      clientId: value("clientId").trim(),
       groups: groupsIn(value("groups")).join(","),
     };
     setDecision(await access.why(question));

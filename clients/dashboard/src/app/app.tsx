@@ -6,6 +6,7 @@ import { AlarmsView } from "../alarms/alarms-view.js";
 import { ClientsView } from "../clients/clients-view.js";
 import { LoginGate } from "../login.js";
 import { Notice } from "../notice.js";
+import { useOutdated } from "../outdated.js";
 import { ClusterView } from "../overview/overview.js";
 import { type Report, useReport } from "../overview/use-report.js";
 import { mayManage, mayTrace, mayView } from "../permissions.js";
@@ -17,8 +18,10 @@ import { TopicsView } from "../topics/topics-view.js";
 import { useAuthentication } from "../use-authentication.js";
 import type { Polled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
+import { NO_LEADER } from "../wording.js";
 import { WorkView } from "../work/work-view.js";
 import { Header } from "./header.js";
+import { leaderOf } from "./members.js";
 
 function useRoute(): Route {
   const [route, setRoute] = useState(() => routeOf(location.hash));
@@ -35,14 +38,21 @@ export function App(): VNode {
   const auth = useAuthentication(3_000);
   const { view } = route;
   const report = useReport(auth.showsForm ? null : auth.identity, view === "cluster");
+  const unanswered = useOutdated() ?? auth.failure;
+  const current = report.failure === null ? report.result : null;
+  // A node without a leader still answers some reads from its own copy, which may be behind.
+  const isCutOff = current !== null && leaderOf(current) === undefined;
+  const outdated = unanswered ?? (isCutOff ? NO_LEADER : null);
+  // The Cluster tab needs no leader, and says what to do without one.
+  const isDimmed = !auth.showsForm && (unanswered !== null || (isCutOff && view !== "cluster"));
   const title = auth.showsForm ? "Log in" : TITLES[view];
   useEffect(() => {
     document.title = `${title} · Jangada`;
   }, [title]);
   return (
     <Notice user={auth.identity?.user}>
-      <Header auth={auth} view={view} report={report.result} />
-      <main>
+      <Header auth={auth} view={view} report={current} outdated={outdated} />
+      <main class={isDimmed ? "outdated" : undefined}>
         <LoginGate auth={auth}>{(identity) => viewOf({ route, identity }, report)}</LoginGate>
       </main>
     </Notice>

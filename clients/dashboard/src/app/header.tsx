@@ -6,11 +6,13 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Account } from "../login.js";
-import { countOfProblems, Sentence } from "../overview/problems.js";
+import { countOfProblems } from "../overview/problems.js";
 import type { Problem, Report } from "../overview/use-report.js";
-import { mayView } from "../permissions.js";
+import { mayChat, mayView } from "../permissions.js";
 import { hashOf, TITLES, VIEWS, type View } from "../route.js";
 import type { AuthenticationState } from "../use-authentication.js";
+import { Banner } from "./banner.js";
+import { leaderOf } from "./members.js";
 
 /** The number of tabs that fit a phone's header. If a user has more, those of `IN_MENU` move into the menu. */
 const PHONE_TABS_MAX = 5;
@@ -23,11 +25,16 @@ const menuTabsOf = (identity: Identity | null): readonly View[] =>
 interface HeaderProps {
   readonly auth: AuthenticationState;
   readonly view: View;
-  /** The cluster overview, or `null` if it has not loaded or the user may not see it. */
+  /** The cluster overview, or `null` if it has not loaded, is outdated, or the user may not see it. */
   readonly report: Report | null;
 }
 
-export function Header({ auth, view, report }: HeaderProps): VNode {
+export function Header({
+  auth,
+  view,
+  report,
+  outdated,
+}: HeaderProps & { readonly outdated: string | null }): VNode {
   const identity = auth.showsForm ? null : auth.identity;
   return (
     <header class="top">
@@ -42,7 +49,7 @@ export function Header({ auth, view, report }: HeaderProps): VNode {
         <>
           <Tabs identity={identity} current={view} problems={report?.problems ?? []} />
           <Menu auth={auth} view={view} report={report} />
-          {view !== "cluster" && <Alarm failure={auth.failure} worst={report?.problems[0]} />}
+          <Banner view={view} outdated={outdated} report={report} />
         </>
       )}
     </header>
@@ -114,7 +121,7 @@ function Menu({ auth, view, report }: HeaderProps): VNode {
             </a>
           ))}
           <a href="docs">API docs</a>
-          <a href="chat">Chat</a>
+          {auth.identity !== null && mayChat(auth.identity) && <a href="chat">Chat</a>}
         </div>
         {auth.identity?.open && (
           <a class="badge" href={hashOf("access")}>
@@ -130,34 +137,8 @@ function Menu({ auth, view, report }: HeaderProps): VNode {
 /** Describes this node and its Raft role, for example "node 2 of 3, follows node 1". */
 function describeNode({ nodeId, nodes }: Report): string {
   if (nodes.length === 1) return `node ${nodeId}, alone`;
-  const leader = nodes.find(({ role }) => role === "leader")?.id;
+  const leader = leaderOf({ nodeId, nodes });
   const role =
     leader === nodeId ? "leads" : leader === undefined ? "knows no leader" : `follows node ${leader}`;
   return `node ${nodeId} of ${nodes.length}, ${role}`;
-}
-
-interface AlarmProps {
-  readonly failure: string | null;
-  readonly worst: Problem | undefined;
-}
-
-/**
- * The banner in the page header that reports a failed request or a critical cluster problem. Mere warnings
- * are not shown here, because they could keep the banner on screen for days.
- */
-function Alarm({ failure, worst }: AlarmProps): VNode {
-  return (
-    <p class="alarm" aria-live="polite">
-      {failure !== null ? (
-        <span>This page may be out of date: {failure}</span>
-      ) : worst?.severity === "critical" ? (
-        <>
-          <span>
-            <Sentence text={worst.cause} />
-          </span>
-          <a href={hashOf("cluster")}>What to do</a>
-        </>
-      ) : null}
-    </p>
-  );
 }

@@ -33,6 +33,11 @@ const NONE = {
   left: "There are no closed connections.",
 } as const;
 
+function emptyText({ text, state }: Search): string {
+  if (text !== "") return "No client id, user or address has this text.";
+  return state === undefined ? "No client has connected yet." : NONE[state];
+}
+
 function useSettled(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {
@@ -48,7 +53,14 @@ export function ClientList({ route, identity }: ViewProps): VNode {
   const sort = ORDERS.has(route.sort) ? String(route.sort) : "lag";
   const [limit, setLimit] = useState(ROWS_FIRST);
   const { result, failure, refresh } = usePolled(
-    useCallback(() => findClients({ text, state }, sort, limit), [text, state, sort, limit]),
+    // The text for an empty list stays with its result, because the search can change before the next one arrives.
+    useCallback(
+      async () => ({
+        ...(await findClients({ text, state }, sort, limit)),
+        empty: emptyText({ text, state }),
+      }),
+      [text, state, sort, limit],
+    ),
   );
   const actions: Column<FoundClient> = {
     name: "Actions",
@@ -64,7 +76,6 @@ export function ClientList({ route, identity }: ViewProps): VNode {
     if (link !== null) link.hash = hashOf("clients", { ...route, sort: routeOf(link.hash).sort });
   };
   const rows = result?.clients ?? [];
-  const none = state === undefined ? "No client has connected yet." : NONE[state];
   return (
     <section class="client-list" aria-labelledby="clients" onClickCapture={keepSearch}>
       <div class="bar">
@@ -86,10 +97,10 @@ export function ClientList({ route, identity }: ViewProps): VNode {
           ...CONNECTION_COLUMNS,
           actions,
         ])}
-        rows={rows}
+        rows={result?.clients}
         keyOf={keyOf}
         sorting={{ view: "clients", by: sort }}
-        empty={result === null ? "…" : text === "" ? none : "No client id, user or address has this text."}
+        empty={result?.empty ?? ""}
       />
       {result !== null && rows.length === 0 && text.trim() !== "" && (
         <p>

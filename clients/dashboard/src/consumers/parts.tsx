@@ -27,6 +27,10 @@ export const spanOf = (ms: number): string =>
 
 export const ago = (at: number): string => `${spanOf(Date.now() - at)} ago`;
 
+/** Lists topic filters on one line. A filter with a comma is quoted, so that it does not look like two. */
+export const filtersText = (filters: readonly string[]): string =>
+  filters.map((filter) => (filter.includes(",") ? `"${filter}"` : filter)).join(", ");
+
 export const errorText = (message: string): string =>
   message === HIDDEN ? "Only administrators see the text." : message;
 

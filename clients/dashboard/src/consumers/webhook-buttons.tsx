@@ -9,7 +9,7 @@ import { countRemovals, lossText } from "../removals.js";
 import { type Consumer, work } from "./api.js";
 import { type ActionProps, PauseButton } from "./parts.js";
 import { WebhookFields } from "./webhook-fields.js";
-import { webhookOf } from "./webhook-input.js";
+import { commaWarnings, webhookOf } from "./webhook-input.js";
 
 interface AddWebhookProps {
   readonly label?: string;
@@ -21,7 +21,9 @@ interface AddWebhookProps {
 export function AddWebhook({ label = "Add a webhook", initial = {}, onAdded }: AddWebhookProps): VNode {
   const [made, setMade] = useState<Consumer | null>(null);
   const add = async (value: Values): Promise<void> => {
-    const webhook = await work.addWebhook(value("name").trim(), webhookOf(value));
+    const settings = webhookOf(value);
+    assertConfirmed(value, settings.filters, commaWarnings(settings.filters));
+    const webhook = await work.addWebhook(value("name").trim(), settings);
     // Show the signing secret only for a plain webhook, because notification services do not check it.
     if (webhook.preset === undefined) setMade(webhook);
     onAdded();
@@ -56,7 +58,11 @@ export function WebhookActions({
   };
   const save = async (value: Values): Promise<void> => {
     const patch = webhookOf(value, consumer.preset);
-    assertConfirmed(value, patch.filters, [lossText(await countRemovals({ consumer: name, patch }))]);
+    const commas = commaWarnings(patch.filters, consumer.filters);
+    assertConfirmed(value, patch.filters, [
+      ...commas,
+      lossText(await countRemovals({ consumer: name, patch })),
+    ]);
     await work.change(name, patch);
     await runAction(async () => onChanged(), `saved ${name}`);
   };

@@ -8,6 +8,8 @@ import {
   type PresetName,
   presetOfAddress,
 } from "../../../../common/notification-presets.js";
+import { formatDurationMs } from "../../../../common/units.js";
+import { noteAction } from "../double-click.js";
 import { Field, valuesOf } from "../form.js";
 import { Prose } from "../prose.js";
 import { messageOf } from "../use-polled.js";
@@ -77,6 +79,7 @@ function TestButton({ saved }: { readonly saved: Consumer | undefined }): VNode 
   const isBusy = outcome.tone === "hint";
   const send = async (form: HTMLFormElement | null): Promise<void> => {
     if (isBusy || form === null) return;
+    noteAction();
     setOutcome({ tone: "hint", text: "Sending…" });
     try {
       const value = valuesOf(form);
@@ -137,11 +140,42 @@ function Options({
         />
         <Field
           label="Messages a second, at most (optional)"
-          name="rate"
+          name="maxRate"
           defaultValue={String(maxRate ?? "")}
         />
+        <Retries {...initial} />
       </div>
     </details>
+  );
+}
+
+const durationText = (seconds: number): string => formatDurationMs(Math.round(seconds * 1_000));
+
+/** The attempts and delays stay empty unless they were set, because setting them changes what an outage does. */
+function Retries({ ownRetries, maxAttempts, backoffSeconds = [], giveUpSeconds }: Partial<Consumer>): VNode {
+  return (
+    <>
+      <Field
+        label="Attempts (optional)"
+        name="maxAttempts"
+        placeholder="5"
+        hint="A message then becomes a dead letter. Unless you set this or the delays, attempts count only while the endpoint accepts other messages."
+        defaultValue={ownRetries ? String(maxAttempts) : ""}
+      />
+      <Field
+        label="Retry delays (optional)"
+        name="backoffSeconds"
+        placeholder="1s, 5s, 30s, 2m"
+        defaultValue={ownRetries ? backoffSeconds.map(durationText).join(", ") : ""}
+      />
+      <Field
+        label="Give up after (optional)"
+        name="giveUpSeconds"
+        placeholder="3d"
+        hint="If the endpoint rejects every message for this long, one becomes a dead letter."
+        defaultValue={giveUpSeconds === undefined ? "" : durationText(giveUpSeconds)}
+      />
+    </>
   );
 }
 

@@ -1,5 +1,6 @@
 /** Pure functions that turn the values of the webhook form into a request. */
 import { PRESET_NAMES, type PresetName } from "../../../../common/notification-presets.js";
+import { readDuration } from "../../../../common/units.js";
 import type { ConsumerChange, WebhookTest } from "../../../js/src/wire.js";
 
 type Values = (field: string) => string;
@@ -41,12 +42,54 @@ export function destinationOf(value: Values, savedPreset?: PresetName): WebhookT
   return { to, headers, body, ...(savedPreset !== undefined && { preset }) };
 }
 
+/** Parses a duration such as `30s` into seconds. `what` names it in an error. */
+function secondsOf(text: string, what: string): number {
+  const ms = readDuration(text, {}, (warning) => {
+    throw new Error(`${what} ${text} ${warning}`);
+  });
+  if (ms === undefined) throw new Error(`${what} must be a duration with a unit, such as 30s, 5m or 6h`);
+  return ms / 1_000;
+}
+
+/** Returns the settings for retries. An empty field gives `null`, which restores the default. */
+function retriesOf(value: Values): ConsumerChange {
+  const attempts = value("maxAttempts").trim();
+  const delays = value("backoffSeconds")
+    .split(",")
+    .map((delay) => delay.trim())
+    .filter((delay) => delay !== "");
+  const giveUp = value("giveUpSeconds").trim();
+  if (!/^\d*$/.test(attempts)) throw new Error("the attempts must be a whole number, such as 5");
+  return {
+    maxAttempts: attempts === "" ? null : Number(attempts),
+    backoffSeconds: delays.length === 0 ? null : delays.map((delay) => secondsOf(delay, "the delay")),
+    giveUpSeconds: giveUp === "" ? null : secondsOf(giveUp, "the time to give up"),
+  };
+}
+
+/** Returns a warning for each filter that looks like a list, unless it is among the `saved` ones. */
+export function commaWarnings(filters: readonly string[] = [], saved: readonly string[] = []): string[] {
+  return filters
+    .filter((filter) => filter.includes(",") && !saved.includes(filter))
+    .map(
+      (filter) =>
+        `"${filter}" is one filter, with a comma in a topic's name. For several, put each on its own line.`,
+    );
+}
+
 /** Returns all settings of the form. `savedPreset` is the preset of the webhook being edited. */
 export function webhookOf(value: Values, savedPreset?: PresetName): ConsumerChange {
-  const rate = value("rate").trim();
+  const rate = value("maxRate").trim();
   const filters = linesOf(value("filters"));
   if (filters.length === 0) throw new Error("enter at least one topic or filter");
+  if (filters.some((filter) => /[#+],/.test(filter)))
+    throw new Error("put each filter on its own line, without commas");
   if (rate !== "" && !(Number(rate) > 0))
     throw new Error("the rate must be a number above 0, such as 10 or 0.5");
-  return { ...destinationOf(value, savedPreset), filters, maxRate: rate === "" ? null : Number(rate) };
+  return {
+    ...destinationOf(value, savedPreset),
+    ...retriesOf(value),
+    filters,
+    maxRate: rate === "" ? null : Number(rate),
+  };
 }

@@ -178,7 +178,7 @@ function Card<Row>({ href, ...grid }: GridProps<Row> & { readonly href?: string 
           </a>
         )}
       </div>
-      {grid.rows.length === 0 ? <p class="hint">{grid.empty}</p> : <Grid {...grid} />}
+      {grid.rows?.length === 0 ? <p class="hint">{grid.empty}</p> : <Grid {...grid} />}
     </section>
   );
 }

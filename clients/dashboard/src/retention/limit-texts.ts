@@ -1,5 +1,9 @@
 /** Converts between retention limits and the texts of the forms that edit them. */
 import { parseBytes, readDuration } from "../../../../common/units.js";
+import { inPageWords } from "../wording.js";
+
+/** The filter of the rule for imported readings. Only its budget can be changed, and no topic has such a name. */
+export const IMPORT_FILTER = "$imported/#";
 
 const SIZES = [
   ["GiB", 2 ** 30],
@@ -42,10 +46,10 @@ export function ownBytesOf(text: string): number | null {
   return bytes;
 }
 
-/** Replaces the command that the node's warning about a rule recommends with the place in the dashboard. */
+/** Rewords the node's warning about a rule, and replaces the command that it recommends with the place in the dashboard. */
 export function ruleWarningText(warning: string): string {
   const remedy = warning.includes("the topic's own retention")
     ? "To let the rule apply, open the topic, press its Retention button, and empty both fields."
     : "A topic's page shows which retention applies to it.";
-  return warning.replace(/`jangada retention why TOPIC`.*/, remedy);
+  return inPageWords(warning).replace(/`jangada retention why TOPIC`.*/, remedy);
 }

@@ -9,6 +9,7 @@ import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { describeRetention } from "../retention.js";
 import { hashOf } from "../route.js";
+import { IMPORT_FILTER } from "./limit-texts.js";
 import { RuleButton } from "./rule-dialog.js";
 
 type Rule = Api.RetentionRules["rules"][number];
@@ -34,7 +35,9 @@ function reachOf({ reachMs, budgetReachMs, state }: Rule): string {
 const COLUMNS: readonly Column<Rule>[] = [
   {
     name: "Filter",
-    cell: ({ filter }) => <Name text={filter} href={hashOf("topics", { search: filter })} />,
+    cell: ({ filter }) => (
+      <Name text={filter} {...(filter !== IMPORT_FILTER && { href: hashOf("topics", { search: filter }) })} />
+    ),
   },
   {
     name: "State",
@@ -56,10 +59,12 @@ interface RetentionRulesProps extends Pick<Api.RetentionRules, "rules" | "defaul
 export function RetentionRules({ rules, defaults, mayAct, onChanged }: RetentionRulesProps): VNode {
   const actions: Column<Rule> = {
     name: "Actions",
-    cell: ({ filter }) => (
+    cell: ({ filter, topics }) => (
       <div class="line">
         <RuleButton action="Edit" filter={filter} onChanged={onChanged} />
-        <RuleButton action="Remove" filter={filter} onChanged={onChanged} />
+        {(filter !== IMPORT_FILTER || topics === 0) && (
+          <RuleButton action="Remove" filter={filter} onChanged={onChanged} />
+        )}
       </div>
     ),
   };

@@ -13,7 +13,7 @@ import { lossText } from "../removals.js";
 import { TopicField } from "../topic-field.js";
 import { unlessGone } from "../unchanged.js";
 import { AgeField, keptText } from "./age-field.js";
-import { ruleWarningText, sizeText } from "./limit-texts.js";
+import { IMPORT_FILTER, ruleWarningText, sizeText } from "./limit-texts.js";
 
 type Rule = Api.RetentionRules["rules"][number];
 
@@ -113,10 +113,26 @@ function RuleForm({ rule, newFilter, removes, close, onChanged }: RuleFormProps)
     <Form action={removes ? "Remove" : "Save"} isDangerous={removes} onSubmit={save} onCancel={close}>
       {removes ? (
         <p class="hint">Its topics fall to the next rule, or to the node's limits.</p>
+      ) : rule?.filter === IMPORT_FILTER ? (
+        <ImportBudget bytes={rule.bytes} />
       ) : (
         <Limits rule={rule} newFilter={newFilter} />
       )}
     </Form>
+  );
+}
+
+function ImportBudget({ bytes }: Pick<Rule, "bytes">): VNode {
+  return (
+    <>
+      <p class="hint">
+        Imported readings are kept until you delete their topic, or run <code>jangada import rm</code>. When
+        the budget is full, further imports are refused.
+      </p>
+      <Field label="Budget" name="bytes" hint="Such as 5GiB" defaultValue={sizeText(bytes)} required />
+      <input type="hidden" name="age" value="forever" />
+      <input type="hidden" name="refuse" value="on" />
+    </>
   );
 }
 

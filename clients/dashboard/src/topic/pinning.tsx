@@ -9,7 +9,7 @@ import type * as Api from "../../../js/src/wire.js";
 import { HOME, nullIfUnsupported, read, request } from "../api.js";
 import { useRunAction } from "../notice.js";
 import { PINS_MAX, parsePin, pinOf, pinsIn } from "../pins.js";
-import { usePolled } from "../use-polled.js";
+import { failureOf, usePolled } from "../use-polled.js";
 import { serialQueue } from "./requests.js";
 
 export interface OwnPins {
@@ -63,6 +63,12 @@ async function load(identity: Identity): Promise<readonly string[]> {
   return pins;
 }
 
+/** A `catch` handler for a user who may not have pins. If the node does not answer, the pins remain unknown. */
+function noneIfRefused(error: unknown): readonly string[] {
+  if (failureOf(error)?.isAnswer) return [];
+  throw error;
+}
+
 async function store(identity: Identity, pins: readonly string[]): Promise<void> {
   if (pins.length > PINS_MAX) throw new Error(`at most ${PINS_MAX} charts can be pinned; unpin one first`);
   if (await storeOnNode(identity, pins)) return;
@@ -85,10 +91,10 @@ export function Pins({
   const show = (now: readonly string[]): void =>
     setPins((before) => (String(before) === String(now) && before) || now);
   const look = useCallback(
-    () => inTurn(async () => show(await load(identity))),
+    () => inTurn(async () => show(await load(identity).catch(noneIfRefused))),
     [identity.user, identity.open],
   );
-  const { failure } = usePolled(look, POLL_INTERVAL_MS);
+  usePolled(look, POLL_INTERVAL_MS);
   // Returns a task that applies `edit` to the user's list of pinned charts. The task reloads the list first,
   // so that it does not overwrite changes that the user made in another browser.
   const change = (edit: (before: readonly string[]) => readonly string[]) => (): Promise<void> =>
@@ -98,7 +104,7 @@ export function Pins({
       show(after);
     });
   const own: OwnPins = {
-    pins: pins ?? (failure === null ? null : []),
+    pins,
     add: (...more) =>
       runAction(
         change((before) => [...new Set([...before, ...more])]),

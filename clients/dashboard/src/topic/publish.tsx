@@ -1,7 +1,7 @@
 /** The form that publishes a message, and shows the equivalent shell commands. */
 import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { HOME, jangada } from "../api.js";
 import { type Draft, type MqttEndpoint, publishLines } from "../command-lines.js";
 import { Commands } from "../commands.js";
@@ -21,7 +21,7 @@ interface PublishProps {
   readonly current?: string | undefined;
   readonly place: MqttEndpoint | null;
   readonly user: string | null;
-  readonly onPublished?: () => void;
+  readonly onPublished?: (topic: string) => void;
 }
 
 /** The publish form. Without a `topic`, it shows `remedy`, which says why the user may not publish. */
@@ -53,11 +53,17 @@ function PublishForm({
   const change = (part: Partial<Draft>): void => setDraft((before) => ({ ...before, ...part }));
   const [isAsking, setIsAsking] = useState(false);
   const clears = draft.retain && draft.payload === "";
+  const sending = useRef<Draft | null>(null);
   const send = async (): Promise<void> => {
+    // A user who gets no response may press again, which must not store the same message twice.
+    if (sending.current === draft) return;
+    sending.current = draft;
     const { payload, retain, qos } = draft;
     const task = (): Promise<unknown> =>
       jangada.publish(draft.topic, payload, { retain, qos }).catch(explainInvalid);
-    if (await runAction(task, `published to ${draft.topic}`)) onPublished?.();
+    const isPublished = await runAction(task, `published to ${draft.topic}`);
+    if (sending.current === draft) sending.current = null;
+    if (isPublished) onPublished?.(draft.topic);
   };
   const publish = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -76,7 +82,8 @@ function PublishForm({
             value={draft.payload}
             onInput={({ currentTarget }) => change({ payload: currentTarget.value })}
             onKeyDown={(event) => {
-              if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void publish(event);
+              if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat)
+                void publish(event);
             }}
           />
         </label>

@@ -9,7 +9,7 @@ import { HOME, node, type RatedTopic } from "../api.js";
 import { followLines, type MqttEndpoint } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import type { PayloadForm } from "../payload.js";
-import { isDenied, mayManage, mayMonitor, mayReadTopic, remedyFor } from "../permissions.js";
+import { isDenied, mayManage, mayMonitor, mayReadTopic, overlaps, remedyFor } from "../permissions.js";
 import { Prose } from "../prose.js";
 import { RetentionLine } from "../retention.js";
 import { hashOf } from "../route.js";
@@ -145,6 +145,12 @@ function FollowCommands({ topic, route: { from }, place, identity }: Shown): VNo
   return <Commands lines={followLines(HOME, topic, from === "now" ? "" : from, place, identity.user)} />;
 }
 
+/** Opens the topic to which a message was published, unless this page shows it or the user may not read it. */
+function openIfElsewhere(published: string, { topic, identity, route: { search } }: Shown): void {
+  if (!overlaps(topic, published) && mayReadTopic(identity, published))
+    location.assign(hashOf("topics", { topic: published, search }));
+}
+
 function UnreadPage(shown: Shown): VNode {
   const { topic, identity, route, writable, place, startAgain } = shown;
   const refusal =
@@ -190,6 +196,7 @@ function FilterPage(shown: Shown): VNode {
         place={place}
         user={identity.user}
         remedy={remedyFor(identity, "write", topic)}
+        onPublished={(published) => openIfElsewhere(published, shown)}
       />
     </>
   );
@@ -264,7 +271,7 @@ function SinglePage(shown: Shown): VNode {
         current={sight?.current?.payload}
         place={place}
         user={identity.user}
-        onPublished={showResult}
+        onPublished={(published) => (published === topic ? showResult() : openIfElsewhere(published, shown))}
       />
       <section aria-labelledby="history">
         <h3 id="history">History</h3>

@@ -82,9 +82,9 @@ export function TopicList({ route, identity }: ViewProps): VNode {
         caption={result?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
         columns={columns}
         sorting={{ view: "topics", by: sort }}
-        rows={result ?? []}
+        rows={result ?? undefined}
         keyOf={({ name }) => name}
-        empty={result === null ? "…" : "No topic was found. The first publish creates one."}
+        empty="No topic was found. The first publish creates one."
       />
     </section>
   );

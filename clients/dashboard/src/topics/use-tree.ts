@@ -3,11 +3,11 @@
  * immediately when different rows are needed.
  */
 
-import { JangadaError } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type * as Api from "../../../js/src/wire.js";
 import { read } from "../api.js";
-import { messageOf, untilVisible } from "../use-polled.js";
+import { useMarkOutdated } from "../outdated.js";
+import { type Failure, failureOf, untilVisible } from "../use-polled.js";
 import type { Folding } from "./folding.js";
 
 const EVERY_MS = 1_000;
@@ -78,7 +78,11 @@ export interface Tree {
  * `null` to stop polling.
  */
 export function useTree(wanted: TreeQuery | null): Tree {
-  const [tree, setTree] = useState<Tree>({ page: null, failure: null });
+  const [{ page, failure }, setTree] = useState<{ page: TreePage | null; failure: Failure | null }>({
+    page: null,
+    failure: null,
+  });
+  useMarkOutdated(failure?.isAnswer === false ? failure.text : null);
   const latest = useRef(wanted);
   latest.current = wanted;
   const wake = useRef(() => {});
@@ -94,9 +98,8 @@ export function useTree(wanted: TreeQuery | null): Tree {
           failure: null,
         }));
       } catch (error) {
-        // Show no error if the user was logged out, because the login form is about to appear.
-        if (error instanceof JangadaError && error.code === "login_required") return;
-        setTree(({ page }) => ({ page, failure: messageOf(error) }));
+        const failure = failureOf(error);
+        if (failure !== null) setTree(({ page }) => ({ page, failure }));
       }
     };
     const poll = async (): Promise<void> => {
@@ -112,7 +115,7 @@ export function useTree(wanted: TreeQuery | null): Tree {
     void poll();
     return () => over.abort();
   }, []);
-  return tree;
+  return { page, failure: failure?.text ?? null };
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -116,7 +116,8 @@ function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
         <Fact name={link === undefined ? "Done" : "Sent"} value={formatNumber(done)} />
         {link !== undefined && <Fact name="Received" value={formatNumber(received)} />}
         {link !== undefined && <Fact name="Refused here" value={formatNumber(refused)} />}
-        <Fact name="Retried" value={formatNumber(retried)} />
+        {/* The node does not count the retries of an outage here, so the figure would be too low. */}
+        {consumer.state !== "down" && <Fact name="Retried" value={formatNumber(retried)} />}
         <Fact name="Dead letters" value={formatNumber(dead)} />
         {lost > 0 && <Fact name="Lost to retention" value={formatNumber(lost)} />}
       </dl>

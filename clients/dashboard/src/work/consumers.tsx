@@ -3,7 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import { type Consumer, HIDDEN, work } from "../consumers/api.js";
-import { ago, FirstCommands, kindOf, PauseButton, State, usePaged } from "../consumers/parts.js";
+import { ago, FirstCommands, filtersText, kindOf, PauseButton, State, usePaged } from "../consumers/parts.js";
 import { AddWebhook } from "../consumers/webhook-buttons.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
@@ -31,7 +31,7 @@ const COLUMNS: readonly Column<Consumer>[] = [
   { name: "Kind", cell: kindOf },
   {
     name: "Topics",
-    cell: ({ filters, in: brought }) => <Name text={[...filters, ...(brought ?? [])].join(", ") || "-"} />,
+    cell: ({ filters, in: brought }) => <Name text={filtersText([...filters, ...(brought ?? [])]) || "-"} />,
   },
   {
     name: "Last error",

@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
 import { describePublisher } from "../../../../common/publisher-text.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { deadTopicOf, type FailedJob, work } from "../consumers/api.js";
@@ -127,15 +127,17 @@ function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number 
   );
 }
 
-function whenText({ state, diedAt, nextAttemptAt }: FailedJob): string {
+function whenText({ state, diedAt, nextAttemptAt, giveUpAt }: FailedJob): string {
   if (diedAt !== null) return ago(diedAt);
   if (nextAttemptAt !== null) return `the next in ${spanOf(nextAttemptAt - Date.now())}`;
   if (state === "open") return "being tried now";
+  if (giveUpAt !== undefined) return "retried at growing intervals";
   return state === "held" ? "held until the other side accepts a message" : "waiting for its turn";
 }
 
 function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }): VNode {
-  const { id, topic, attempts, reason, bytes, preview, publisher } = job;
+  const { id, topic, reason, bytes, preview, publisher, giveUpAt } = job;
+  const attempts = job.tries ?? job.attempts;
   const start = new TextEncoder().encode(preview ?? "");
   const { text } = shownPayload(start, "formatted", start.length);
   return (
@@ -143,7 +145,7 @@ function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }):
       <div class="letter-head">
         <Name text={topic} href={hashOf("topics", { topic })} />
         <small>
-          {attempts} {attempts === 1 ? "attempt" : "attempts"}, {whenText(job)}, {formatBytes(bytes)}
+          {formatCount(attempts, "attempt")}, {whenText(job)}, {formatBytes(bytes)}
         </small>
       </div>
       <p class="failure">
@@ -151,6 +153,13 @@ function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }):
           <Prose text={reason || "No reason was given."} />
         </bdi>
       </p>
+      {giveUpAt !== undefined && (
+        <p class="hint">
+          The endpoint accepts no message, so this one is not running out of attempts. If that lasts, it
+          becomes a dead letter{" "}
+          {giveUpAt > Date.now() ? `in ${spanOf(giveUpAt - Date.now())} at the earliest` : "soon"}.
+        </p>
+      )}
       {text !== "" && <pre>{start.length < bytes ? `${text}…` : text}</pre>}
       <div class="letter-foot">
         <small>

@@ -98,7 +98,7 @@ export function Shares(): VNode | null {
       <Grid
         caption="Shared subscriptions"
         columns={COLUMNS}
-        rows={shares.flatMap(rowsOf)}
+        rows={result?.rows.flatMap(rowsOf)}
         keyOf={({ share, group }) => `${share.name}/${group?.filter ?? ""}`}
         empty="There are no more shared subscriptions."
       />

@@ -1,0 +1,28 @@
+/**
+ * Makes a double click act once. Disabling a button while it waits is not enough: a node answers between the
+ * two clicks, and the second can then land on the next row's button, or on a dialog that the first has opened.
+ */
+
+/** Whether a click of the current series has started an action or opened a dialog. */
+let hasActed = false;
+
+/** Makes the page ignore the further clicks of the current double click. */
+export function noteAction(): void {
+  hasActed = true;
+}
+
+/**
+ * Starts to ignore those clicks, and returns a function that stops it. Buttons that only navigate, such as a
+ * chart's arrows, still take every click.
+ */
+export function ignoreRepeatedClicks(): () => void {
+  const filter = (click: MouseEvent): void => {
+    if (click.detail <= 1) hasActed = false;
+    else if (hasActed) {
+      click.preventDefault();
+      click.stopPropagation();
+    }
+  };
+  addEventListener("click", filter, true);
+  return () => removeEventListener("click", filter, true);
+}
