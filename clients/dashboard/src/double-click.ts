@@ -23,6 +23,12 @@ export function ignoreRepeatedClicks(): () => void {
       click.stopPropagation();
     }
   };
-  addEventListener("click", filter, true);
-  return () => removeEventListener("click", filter, true);
+  // An edit between two quick taps, such as a paste, makes the second one a new action.
+  const reset = (): void => {
+    hasActed = false;
+  };
+  const over = new AbortController();
+  addEventListener("click", filter, { capture: true, signal: over.signal });
+  addEventListener("input", reset, { capture: true, signal: over.signal });
+  return () => over.abort();
 }

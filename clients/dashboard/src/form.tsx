@@ -70,6 +70,10 @@ export function Form({
   useLayoutEffect(() => {
     if (takesFocus) form.current?.querySelector("input")?.focus();
   }, [takesFocus]);
+  // An error pushes the buttons down, which in a long dialog would move both out of sight.
+  useLayoutEffect(() => {
+    if (failure !== null) form.current?.lastElementChild?.scrollIntoView({ block: "nearest" });
+  }, [failure]);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isBusy || form.current === null) return;

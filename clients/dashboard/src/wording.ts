@@ -50,9 +50,9 @@ export function inPageWords(text: string, code = ""): string {
 }
 
 /**
- * Replaces the JSON field with which an error begins, such as `last:` or `filters.0:`, with the label of the
- * form's field of that name. `labelOf` returns "" if the form has none.
+ * Replaces the JSON field with which an error begins, such as `last:`, `filters.0:` or `patch.maxRate:`, with
+ * the label of the form's field of that name. `labelOf` returns "" if the form has none.
  */
 export function withFieldLabel(text: string, labelOf: (field: string) => string): string {
-  return text.replace(/^(\w+)(?:\.\d+)?(?=: )/, (path, field: string) => labelOf(field) || path);
+  return text.replace(/^(?:patch\.)?(\w+)(?:\.\d+)?(?=: )/, (path, field: string) => labelOf(field) || path);
 }

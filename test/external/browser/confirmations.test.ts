@@ -87,6 +87,7 @@ it("a webhook's form sets its retries, leaves the defaults alone, and asks about
   expect(await saved()).toMatchObject({ ownRetries: false, giveUpSeconds: 21_600 });
   await edit({ "Attempts (optional)": "0", "Retry delays": "10s, 2m" });
   await ui.shows("dialog .failure", "Attempts: must be a whole number from 1");
+  expect(await ui.dialog.locator(".failure").textContent()).toMatch(/^Attempts: /);
   await ui.judge("webhook-form");
   await ui.fill({ "Attempts (optional)": "3" });
   await ui.tap("Save");
