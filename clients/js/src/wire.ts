@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 51f873a3c5b7ea749fafe005ece10ee17a4053da9a7592792b1a614eb0874471
+ * Hash of the schemas and these types: a1e05bcdaa36b8c337a36e57f0581e7e92e28b127d5a056297fb448c80140e0d
  */
 export interface components {
     schemas: {
@@ -634,7 +634,10 @@ export interface components {
             readonly state: "raised" | "waiting" | "normal";
             /** When the silence or the condition began. */
             readonly since: number | null;
+            /** The topic's current value, or what it has sent instead, such as `unavailable`. */
             readonly value: number | string | null;
+            /** Describes a raised alarm as it is now. It is absent before cluster version 12. */
+            readonly text?: string;
             /** Whether the topic's last message had no value that the rule can compare. */
             readonly unreadable: boolean;
         };
@@ -1167,7 +1170,12 @@ export interface components {
             readonly topic: string;
             /** The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
+            /** The number of attempts that count towards `maxAttempts`. */
             readonly attempts: number;
+            /** For a webhook's failing job, all attempts, including those during an outage. Repeats while the endpoint is unreachable or returns 429 count as one. */
+            readonly tries?: number;
+            /** While a webhook's endpoint rejects every message, the earliest time at which that makes this job a dead letter. */
+            readonly giveUpAt?: number;
             /** The reason for the job's most recent failure. */
             readonly reason: string;
             /** When the job's retry backoff ends. */
@@ -1188,7 +1196,12 @@ export interface components {
             readonly topic: string;
             /** The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
+            /** The number of attempts that count towards `maxAttempts`. */
             readonly attempts: number;
+            /** For a webhook's failing job, all attempts, including those during an outage. Repeats while the endpoint is unreachable or returns 429 count as one. */
+            readonly tries?: number;
+            /** While a webhook's endpoint rejects every message, the earliest time at which that makes this job a dead letter. */
+            readonly giveUpAt?: number;
             /** The reason for the job's most recent failure. */
             readonly reason: string;
             /** When the job's retry backoff ends. */
@@ -1312,6 +1325,8 @@ export interface components {
                     /** The highest cluster version that this build supports. */
                     readonly behaviour: number;
                 };
+                /** The member's base URL, without regard to proxies and port mappings. Omitted until the member has reported it to this node. */
+                readonly url?: string;
                 /** The node's current statistics. Null if it did not respond, in which case its clients are omitted. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
@@ -2512,6 +2527,13 @@ export interface components {
         };
         readonly IssuerList: {
             readonly issuers: readonly components["schemas"]["Issuer"][];
+            /** The issuers whose `jwksUrl` gave this node no usable key at the last fetch. */
+            readonly keyFailures?: readonly {
+                readonly issuer: string;
+                readonly reason: string;
+                /** Whether the node still uses the keys of an earlier fetch. */
+                readonly hasKeys: boolean;
+            }[];
         };
         readonly Issuer: {
             /** The issuer's name, as in the `iss` claim of its tokens. */
