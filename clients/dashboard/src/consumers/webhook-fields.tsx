@@ -153,27 +153,31 @@ const durationText = (seconds: number): string => formatDurationMs(Math.round(se
 
 /** The attempts and delays stay empty unless they were set, because setting them changes what an outage does. */
 function Retries({ ownRetries, maxAttempts, backoffSeconds = [], giveUpSeconds }: Partial<Consumer>): VNode {
+  const attempts = ownRetries ? String(maxAttempts) : "";
+  const delays = ownRetries ? backoffSeconds.map(durationText).join(", ") : "";
+  const giveUp = giveUpSeconds === undefined ? "" : durationText(giveUpSeconds);
   return (
     <>
+      <input type="hidden" name="retriesBefore" value={[attempts, delays, giveUp].join("|")} />
       <Field
         label="Attempts (optional)"
         name="maxAttempts"
         placeholder="5"
         hint="A message then becomes a dead letter. Unless you set this or the delays, attempts count only while the endpoint accepts other messages."
-        defaultValue={ownRetries ? String(maxAttempts) : ""}
+        defaultValue={attempts}
       />
       <Field
         label="Retry delays (optional)"
         name="backoffSeconds"
         placeholder="1s, 5s, 30s, 2m"
-        defaultValue={ownRetries ? backoffSeconds.map(durationText).join(", ") : ""}
+        defaultValue={delays}
       />
       <Field
         label="Give up after (optional)"
         name="giveUpSeconds"
         placeholder="3d"
         hint="If the endpoint rejects every message for this long, one becomes a dead letter."
-        defaultValue={giveUpSeconds === undefined ? "" : durationText(giveUpSeconds)}
+        defaultValue={giveUp}
       />
     </>
   );

@@ -53,6 +53,9 @@ function secondsOf(text: string, what: string): number {
 
 /** Returns the settings for retries. An empty field gives `null`, which restores the default. */
 function retriesOf(value: Values): ConsumerChange {
+  // Untouched fields are not sent, so that they cannot undo a change that was made elsewhere meanwhile.
+  const typed = ["maxAttempts", "backoffSeconds", "giveUpSeconds"].map((field) => value(field));
+  if (typed.join("|") === value("retriesBefore")) return {};
   const attempts = value("maxAttempts").trim();
   const delays = value("backoffSeconds")
     .split(",")
