@@ -69,6 +69,20 @@ it("a sensor that is unavailable has no current value, and its rule is not ok", 
   await ui.shows(".topic-page figcaption strong", "900 W");
 });
 
+it("a legend shows no value for the sensor that is unavailable", async () => {
+  const ui = await start();
+  for (const topic of ["plugs/a", "plugs/b"])
+    for (const hours of [23, 22, 21]) await report(ui, topic, hours, '{"power":1500}');
+  await report(ui, "plugs/a", 20, "unavailable");
+  await report(ui, "plugs/a", 19, '{"signal":3}');
+  const pins = ["plugs/+#power#?unit=W", "plugs/+#power#?unit=W&kind=state", "plugs/a#power#?unit=W"];
+  await ui.visit(`topics?${pins.map((pin) => `pin=${encodeURIComponent(pin)}`).join("&")}`);
+  await expect
+    .poll(() => ui.page.locator(".tile strong").allTextContents(), PATIENCE)
+    .toEqual(["Unavailable", "1500 W", "Unavailable", "1500 W", "Unavailable"]);
+  await ui.judge("legend-unavailable");
+});
+
 it("a bookmark of the home page shows the current pins, and a filter's tile opens its chart", async () => {
   const ui = await start();
   const { page } = ui;

@@ -174,7 +174,7 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
     return vertices.findLast(({ time }) => time <= pointedMs)?.point;
   };
   const captionOf = (
-    { points, newest, overdueAtMs }: DrawnLine,
+    { points, newest, overdueAtMs, isUnavailable }: DrawnLine,
     unit: string,
     pointed?: Point | null,
   ): Omit<ValueProps, "unit"> => {
@@ -192,6 +192,8 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
         silence,
         isAmount: true,
       };
+    if (isUnavailable && isLive && current === undefined)
+      return { text: "Unavailable", when: "", silence: "" };
     // A value that is only held was measured before the chart begins, so no step tells its time.
     if (points.every(({ count }) => count === 0))
       return { text: current?.text ?? newest.text, when: current ? whenOf(momentOf(current)) : "", silence };

@@ -64,6 +64,11 @@ export function gapStartsOf(points: readonly Point[], stepMs: number): number[] 
   );
 }
 
+/** Returns whether the step that contains `atMs` lies after the last point. */
+export function endsBefore(points: readonly Point[], stepMs: number, atMs: number): boolean {
+  return (points.at(-1)?.time ?? atMs) + longestMsOf(stepMs) < atMs;
+}
+
 /**
  * Returns the vertices of a chart line through measurements, such as temperatures. The line is interrupted
  * where data is missing for a long time, and at each of `outagesMs`, the times from which the device had no

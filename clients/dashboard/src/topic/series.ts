@@ -15,7 +15,7 @@ import {
 } from "../pins.js";
 import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
-import { gapStartsOf, isSwitch, type Point } from "./lines.js";
+import { endsBefore, gapStartsOf, isSwitch, type Point } from "./lines.js";
 import { formatDay } from "./time-labels.js";
 
 export interface Line {
@@ -33,6 +33,8 @@ export interface Line {
   readonly unselected?: number;
   /** For readings, the times from which the device had no value, because it sent a word such as `unavailable`. */
   readonly outagesMs?: readonly number[];
+  /** Whether such a word came after the last value. It is meaningful only if the range includes the present. */
+  readonly isUnavailable?: boolean;
 }
 
 export interface ChartData {
@@ -75,6 +77,9 @@ export function timeFieldsOf(payload = ""): string[] {
     .slice(0, TIME_FIELDS_MAX)
     .map(([path]) => path);
 }
+
+/** How far the page's estimate of the node's clock may be ahead of that clock. */
+const CLOCK_SLACK_MS = 5_000;
 
 const KIND_QUERIES = {
   reading: {},
@@ -121,6 +126,9 @@ async function loadLines(
     ...line,
     points: factor ? line.points.map((point) => convertedPoint(point, factor)) : line.points,
     name: `${nameOf(line.topic, topic)} ${fields.length > 1 ? line.field : ""}`.trim(),
+    // Without `hold`, a state lasts until the device says that it has none.
+    ...(kind === "state" &&
+      !hold && { isUnavailable: endsBefore(line.points, response.stepMs, nowMs - CLOCK_SLACK_MS) }),
   }));
   const keptSince = all.flatMap((line) => line.keptSince ?? []);
   return {
@@ -152,7 +160,8 @@ async function loadReadings(
   const areSwitches = !subject.factor && hasOnlySwitches(charted);
   const mayHaveOutages = charted.lines.some(
     ({ skipped, unselected, points }) =>
-      (skipped || unselected) && gapStartsOf(points, charted.stepMs).length > 0,
+      (skipped || unselected) &&
+      (gapStartsOf(points, charted.stepMs).length > 0 || endsBefore(points, charted.stepMs, nowMs)),
   );
   if (!areSwitches && !mayHaveOutages) return charted;
   // A state omits the steps in which the device was unavailable. It also includes the value that was in
@@ -163,6 +172,7 @@ async function loadReadings(
   const lines = charted.lines.map((line) => ({
     ...line,
     outagesMs: gapStartsOf(lineIn(held, line)?.points ?? [], held.stepMs),
+    isUnavailable: lineIn(held, line)?.isUnavailable ?? false,
   }));
   return { ...charted, lines };
 }
