@@ -16,12 +16,18 @@ export function noteAction(): void {
  * chart's arrows, still take every click.
  */
 export function ignoreRepeatedClicks(): () => void {
+  let first = new DOMRect();
   const filter = (click: MouseEvent): void => {
-    if (click.detail <= 1) hasActed = false;
-    else if (hasActed) {
+    const { detail, clientX: x, clientY: y, target } = click;
+    // A touch screen also counts a quick tap on a neighbouring button as the second of a series.
+    const isSamePlace = x >= first.left && x <= first.right && y >= first.top && y <= first.bottom;
+    if (detail > 1 && hasActed && isSamePlace) {
       click.preventDefault();
       click.stopPropagation();
+      return;
     }
+    hasActed = false;
+    if (target instanceof Element) first = (target.closest("button") ?? target).getBoundingClientRect();
   };
   // An edit between two quick taps, such as a paste, makes the second one a new action.
   const reset = (): void => {
