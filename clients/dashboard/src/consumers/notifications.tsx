@@ -10,7 +10,7 @@ import { hashOf } from "../route.js";
 import { type Polled, usePolled } from "../use-polled.js";
 import { type Consumer, work } from "./api.js";
 import { ALL_ALARMS, coverageOf, isFailing, isNotification, type RuleScope } from "./coverage.js";
-import { State } from "./parts.js";
+import { filtersText, State } from "./parts.js";
 import { AddWebhook, WebhookActions } from "./webhook-buttons.js";
 
 const POLL_INTERVAL_MS = 5_000;
@@ -55,7 +55,7 @@ const COLUMNS: readonly Column<Consumer>[] = [
   {
     name: "Sends",
     cell: ({ filters }) => (
-      <Name text={filters.map((one) => (one === ALL_ALARMS ? "all alarms" : one)).join(", ")} />
+      <Name text={filtersText(filters.map((one) => (one === ALL_ALARMS ? "all alarms" : one)))} />
     ),
   },
 ];
