@@ -2,12 +2,13 @@
  * Builds the alarm messages that are published under `$alarms/`. Every node must produce identical bytes, so
  * nothing here may depend on the locale or the Unicode version.
  */
+
+import { unitOf } from "../../../common/measures.js";
 import { isNoValue } from "../../../common/no-value.js";
 import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.js";
 import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { hashText } from "../hash.js";
 import type { Watch } from "./alarm-rule.js";
-import { unitOf } from "./units.js";
 
 /** A change in an alarm's state: "raised", or the reason why the alarm was cleared. */
 export type AlarmChange = "raised" | "ended" | "forgotten" | "removed";

@@ -3,6 +3,7 @@
  * the payload field scanner must behave identically on all nodes.
  */
 
+import { convertUnit, unitOf } from "../../../common/measures.js";
 import { isNoValue } from "../../../common/no-value.js";
 import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.js";
 import type { FieldLookup } from "../../base/fields/scanner.js";
@@ -25,7 +26,6 @@ import { NO_VALUE_WORDS_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.
 import type { StoredMessage } from "../message.js";
 import type { AlarmReading, AlarmSettings } from "./commands.js";
 import { ALARM_LIMITS } from "./commands.js";
-import { inUnit, unitOf } from "./units.js";
 
 export const NO_READING: AlarmReading = Object.freeze({ verdict: "none", value: "" });
 
@@ -270,4 +270,13 @@ export function problemOfAlarm(name: string, settings: AlarmSettings): string | 
 function isBackwards({ when, until }: Criteria): boolean {
   if (when === null || until === null || !isSameField(when, until)) return false;
   return when.operator[0] === until.operator[0] && (/^[<>]/.test(when.operator) || when.text === until.text);
+}
+
+/** Returns a value as it is in `unit`, or `undefined` if it cannot be converted. One without a unit is taken to have it. */
+function inUnit(value: Comparable | undefined, unit: string): Comparable | undefined {
+  if (value === undefined || unit === "" || value.number === null) return value;
+  const own = unitOf(value.text ?? "");
+  if (own === "" || own === unit) return value;
+  const number = convertUnit(value.number, own, unit);
+  return number === null ? undefined : { text: value.text, number, exact: null };
 }

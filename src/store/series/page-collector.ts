@@ -3,6 +3,7 @@
  * task, over millions of messages, so the usual message costs no string and no copy.
  */
 import { fromUnixTime } from "../../../common/device-time.js";
+import { convertUnit } from "../../../common/measures.js";
 import { meets } from "../../base/fields/field-value.js";
 import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.js";
 import type { StoredMessage } from "../../state-machine/message.js";
@@ -18,7 +19,7 @@ import {
 } from "./readings.js";
 import { numbersOf, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
 import { byTime } from "./sums.js";
-import { convert, latestUnits, type SeenUnit, unitOf } from "./units.js";
+import { latestUnits, type SeenUnit, unitOf } from "./units.js";
 
 /**
  * The number of bytes processed between checks of whether to yield. Reading the scheduler's clock takes as
@@ -158,7 +159,7 @@ export class PageCollector {
       { unit, timeMs: timeMs >= sinceMs && timeMs < beforeMs ? timeMs : -1 },
     ]);
     if (selection.unit === undefined || selection.unit === unit) return value;
-    const converted = convert(value, unit, selection.unit);
+    const converted = convertUnit(value, unit, selection.unit);
     if (converted !== null) this.#count(timeMs, position, "converted");
     return converted ?? "otherUnits";
   }

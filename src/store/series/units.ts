@@ -9,23 +9,10 @@ export interface SeenUnit {
 
 /** Matches what follows the digits of a text that has been read as a number. */
 const UNIT = /\d[.,]* ?([^\d\s.,"]+)[\s"]*$/;
-const MULTIPLE = /^([mhkMG]?)(Wh?|V|A|Hz|Pa)$/;
-const EXPONENTS: Readonly<Record<string, number>> = { m: -3, "": 0, h: 2, k: 3, M: 6, G: 9 };
 
 /** Returns the unit of a field that has a number, or "" if it has none. */
 export function unitOf(field: FieldValue | undefined): string {
   return field === undefined || field.isPlainNumber ? "" : (UNIT.exec(field.text ?? "")?.[1] ?? "");
-}
-
-/** Converts a value from one unit to another. Returns `null` unless they are multiples of the same unit. */
-export function convert(value: number, from: string, to: string): number | null {
-  const [, fromPrefix = "", fromBase] = MULTIPLE.exec(from) ?? [];
-  const [, toPrefix = "", toBase] = MULTIPLE.exec(to) ?? [];
-  if (fromBase === undefined || fromBase !== toBase) return null;
-  const factor = 10 ** ((EXPONENTS[fromPrefix] ?? 0) - (EXPONENTS[toPrefix] ?? 0));
-  // Rounding removes the floating-point error of the multiplication.
-  const converted = Number((value * factor).toPrecision(15));
-  return Number.isFinite(converted) ? converted : null;
 }
 
 /**

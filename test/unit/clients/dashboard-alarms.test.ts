@@ -15,6 +15,12 @@ const RULE = { name: "r", filter: "a/+", silent: null, when: null, for: null, un
 const levelsOf = (pin: string, when: string | null, until: string | null = null) =>
   thresholdsOf([{ ...RULE, when, until }], parsePin(pin)).flatMap((one) => [one.raisesAt, one.clearsAt]);
 
+it("draws a threshold in the unit of the readings", () => {
+  const rule = { ...RULE, when: "> 1.5 kW", until: "< 900" };
+  expect(thresholdsOf([rule], parsePin("a/b"), "W")).toMatchObject([{ raisesAt: 1_500, clearsAt: 900 }]);
+  expect(thresholdsOf([rule], parsePin("a/b"), "°C")).toEqual([]);
+});
+
 it.each([
   ["a/b#t", "t>=-1.5", "t < -3", [-1.5, -3]],
   ["+/b#t", "t < 0", "other > 3", [0, null]],

@@ -45,13 +45,16 @@ export function ChartRules({ identity, children }: ChartRulesProps): VNode {
   return <RulesContext.Provider value={known}>{children}</RulesContext.Provider>;
 }
 
-export function useThresholds(subject: ChartSpec): { readonly drawn: Threshold[]; readonly more: number } {
+export function useThresholds(
+  subject: ChartSpec,
+  readingsUnit = "",
+): { readonly drawn: Threshold[]; readonly more: number } {
   const rules = useContext(RulesContext)?.rules;
   return useMemo(() => {
     // A threshold applies to single readings, so it has no place among their sums.
-    const all = subject.kind === "sum" ? [] : thresholdsOf(rules ?? [], subject);
+    const all = subject.kind === "sum" ? [] : thresholdsOf(rules ?? [], subject, readingsUnit);
     return { drawn: all.slice(0, DRAWN_MAX), more: all.length - DRAWN_MAX };
-  }, [rules, subject.topic, subject.field, subject.kind, subject.factor]);
+  }, [rules, subject.topic, subject.field, subject.kind, subject.factor, readingsUnit]);
 }
 
 interface ChartFootProps {

@@ -4,6 +4,7 @@
  */
 import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
 import { formatNumber } from "../../../../common/format.js";
+import { convertUnit, unitOf } from "../../../../common/measures.js";
 import { isNoValue } from "../../../../common/no-value.js";
 import type { Alarm, AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
 import { converted } from "../factor.js";
@@ -120,11 +121,14 @@ function inWords(comparison: string | null): string {
   return `${RELATIONS[operator]} ${value.trim()}`;
 }
 
-function limitOf(condition: string | null, field: string): number | null {
+/** Returns the number with which a condition compares `field`, in the `unit` of the readings if both have one. */
+function limitOf(condition: string | null, field: string, unit: string): number | null {
   const [, path, , value = ""] = COMPARISON.exec(condition ?? "") ?? [];
   if (path === undefined) return null;
   const isOfField = JSON.stringify(keysOf(path.trim() || WHOLE)) === JSON.stringify(keysOf(field));
-  return isOfField ? parseNumericValue(value) : null;
+  const limit = isOfField ? parseNumericValue(value) : null;
+  const own = unitOf(value);
+  return limit === null || own === "" || unit === "" ? limit : convertUnit(limit, own, unit);
 }
 
 export interface Threshold {
@@ -145,12 +149,13 @@ export interface Threshold {
 export function thresholdsOf(
   rules: readonly AlarmRule[],
   { topic, field, kind, factor }: ChartSpec,
+  readingsUnit = "",
 ): Threshold[] {
   if (kind === "counter") return [];
   return rules.flatMap((rule) => {
-    const raisesAt = overlaps(rule.filter, topic) ? limitOf(rule.when, field) : null;
+    const raisesAt = overlaps(rule.filter, topic) ? limitOf(rule.when, field, readingsUnit) : null;
     if (raisesAt === null) return [];
-    const clearsAt = limitOf(rule.until, field);
+    const clearsAt = limitOf(rule.until, field, readingsUnit);
     const when = inWords(rule.when);
     const until = clearsAt === null ? rule.until : inWords(rule.until);
     return {

@@ -162,7 +162,8 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   const lines = useMemo(() => drawnLines(charted, shape, props), [charted, span]);
   const isBars = shape === "bars";
   const barUnit = (["month", "year"] as const).find((name) => isBars && CALENDAR_STEPS[name].ms === stepMs);
-  const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn, barUnit);
+  const thresholds = useThresholds(subject, lines[0]?.unit).drawn;
+  const { place, pointedMs } = usePlotOf(lines, shape, span, thresholds, barUnit);
   const [caption, height] = useRestingHeight(pointedMs !== null);
   // A chart of days, months or years that ends now answers how much the latest one has had.
   const showsLastBar = !isFixed && barUnitOf(subject) !== undefined;

@@ -1,9 +1,8 @@
 /**
- * Keeps alarm rules from comparing values that have different units. Added in cluster version 12. The results
- * are replicated, so changing them requires a new version.
+ * Reads and converts the units of values such as `1.2 kW`, for alarm rules, time series and charts. Alarms replicate
+ * the results from cluster version 12, so changing them requires a new version.
  */
-import { parseNumericValue } from "../../../common/fields.js";
-import type { Comparable } from "../../base/fields/field-value.js";
+import { parseNumericValue } from "./fields.js";
 
 const WITH_UNIT = /^\s*[+-]?\d[\d.,]* ?([^\d\s.,][^\d\s]*)\s*$/;
 /** Matches a unit that can be converted, and captures its metric prefix and the rest. */
@@ -29,18 +28,13 @@ function partsOf(unit: string): readonly [factor: number, base: string] {
   return [1, base.replace(/[A-Z]/g, (letter) => letter.toLowerCase()).replace(/(?<=[a-z]{3})s$/, "")];
 }
 
-/**
- * Returns a value as it is in `unit`, or `undefined` if it cannot be converted. Only metric prefixes are
- * converted. A value without a unit is taken to have this one.
- */
-export function inUnit(value: Comparable | undefined, unit: string): Comparable | undefined {
-  if (value === undefined || unit === "" || value.number === null) return value;
-  const own = unitOf(value.text ?? "");
-  if (own === "" || own === unit) return value;
-  const [[from, ownBase], [to, base]] = [partsOf(own), partsOf(unit)];
+/** Converts a value from one unit to another. Returns `null` unless they differ only in spelling or a metric prefix. */
+export function convertUnit(value: number, fromUnit: string, toUnit: string): number | null {
+  const [[from, fromBase], [to, toBase]] = [partsOf(fromUnit), partsOf(toUnit)];
   // A degree sign alone does not say which scale it means.
-  if (ownBase === "" || base === "") return /[°º]/.test(own) && /[°º]/.test(unit) ? value : undefined;
-  if (ownBase !== base) return undefined;
+  if (fromBase === "" || toBase === "") return /[°º]/.test(fromUnit) && /[°º]/.test(toUnit) ? value : null;
+  if (fromBase !== toBase) return null;
   // Round the product, or 1.1 kW would be above 1100 W.
-  return { text: value.text, number: Number(((value.number * from) / to).toPrecision(15)), exact: null };
+  const converted = Number(((value * from) / to).toPrecision(15));
+  return Number.isFinite(converted) ? converted : null;
 }
