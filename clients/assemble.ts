@@ -35,6 +35,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
     "fields.js",
     "format.js",
     "group-texts.js",
+    "measures.js",
     "no-value.js",
     "notification-presets.js",
     "outage.js",
