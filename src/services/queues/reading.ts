@@ -40,11 +40,11 @@ export async function readJobs(
 ): Promise<ReadonlyMap<number, StoredMessage>> {
   const found = await readPositions((query) => readPage(parts, query), jobs, limits.pullBytesMax);
   // An alarm can stay raised for longer than retention keeps its message, but that is still retained.
-  const alarms = jobs.flatMap(({ topicId, position }) => {
+  const retained = jobs.flatMap(({ topicId, position }) => {
     const kept = found.has(position) ? undefined : parts.machine().retained.get(topicId, parts.clock.nowMs());
     return kept?.position === position && isAlarmTopic(kept.topic.name) ? [[position, kept] as const] : [];
   });
-  return alarms.length === 0 ? found : new Map([...found, ...alarms]);
+  return retained.length === 0 ? found : new Map([...found, ...retained]);
 }
 
 /** Like `readJobs`, for jobs whose size is not known. It reads only the first of them; see `readFirstPositions`. */
