@@ -346,7 +346,7 @@ it("markup in topics, errors and payloads is shown as text, and long names fit t
 });
 
 it.each([
-  ["gone", "there is no consumer"],
+  ["gone", "nothing has this name"],
   ["..", "begins with a letter or a digit"],
   [MARKUP, "1 to 128 letters"],
 ])("a URL with the unknown or invalid consumer name %j shows an explanation", async (name, text) => {
