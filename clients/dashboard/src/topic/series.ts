@@ -177,6 +177,13 @@ async function loadReadings(
   return { ...charted, lines };
 }
 
+/** Gives the reading of the last point to the point before it, so that the caption still shows the newest reading. */
+function withLastMerged(points: readonly Point[]): Point[] {
+  const [before, end] = points.slice(-2);
+  if (before === undefined || end === undefined) return [];
+  return [...points.slice(0, -2), { ...before, count: before.count + 1, last: end.last }];
+}
+
 /**
  * Removes a meter's last bar if its only reading is at its very start, such as March's for a last reading at
  * midnight on 1 March. That reading completes February, and says nothing about March.
@@ -196,7 +203,7 @@ async function withoutEmptyEnd(
   const within = { since: isoTime(lastMs + 1), before: isoTime(stepSpan(lastMs, bars.stepMs).endMs) };
   const measured = await loadLines(read, { ...subject, kind: "reading" }, within, nowMs);
   const lines = bars.lines.map((line) =>
-    mayEndEmpty(line) && !lineIn(measured, line) ? { ...line, points: line.points.slice(0, -1) } : line,
+    mayEndEmpty(line) && !lineIn(measured, line) ? { ...line, points: withLastMerged(line.points) } : line,
   );
   return { ...bars, lines: lines.filter(({ points }) => points.length > 0) };
 }
