@@ -1,5 +1,7 @@
 /** Opens the dashboard of a new node on a touch screen, for the tests of an administrator's forms. */
+
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import type { BrowserContextOptions, Locator, Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.js";
@@ -16,7 +18,11 @@ import {
   pixelsTooWide,
 } from "./support.js";
 
+/** Chromium takes two taps within 400 ms for a double tap. */
+const DOUBLE_TAP_MS = 450;
+
 export class AdminPage {
+  #doubleTapOver = Promise.resolve();
   readonly node: TestNode;
   readonly page: Page;
 
@@ -45,8 +51,11 @@ export class AdminPage {
     await this.page.goto(`${this.node.url}/#/${view}`);
   }
 
-  tap(name: string | RegExp): Promise<void> {
-    return this.page.getByRole("button", { name, exact: true }).first().tap();
+  /** Taps a button once. It waits after the previous tap, because the dashboard lets a double tap act only once. */
+  async tap(name: string | RegExp): Promise<void> {
+    await this.#doubleTapOver;
+    await this.page.getByRole("button", { name, exact: true }).first().tap();
+    this.#doubleTapOver = delay(DOUBLE_TAP_MS);
   }
 
   async fill(fields: Readonly<Record<string, string>>): Promise<void> {

@@ -181,8 +181,7 @@ it("the status line closes by itself, with its button and with Escape, and an er
     () => expect.poll(() => page.keyboard.press("Escape").then(notice)).toBe(""),
     () => ui.tap("Dismiss the message"),
   ]) {
-    // Taps in such quick succession would be one double tap, which acts once.
-    await page.getByRole("button", { name: "Unmute warm", exact: true }).press("Enter");
+    await ui.tap("Unmute warm");
     await ui.shows(".notice.failure", "there is no leader");
     await page.clock.fastForward(10_000);
     expect(await notice()).toBe("there is no leader");
