@@ -219,7 +219,7 @@ it("behind a proxy's path prefix, the Cluster tab shows problems, lag trends and
   expect(await page.evaluate(heights)).toEqual([true, true]);
   expect(
     await page.evaluate('[...document.querySelectorAll(".elsewhere a")].map((a) => a.pathname)'),
-  ).toEqual(["/broker/", "/broker/", "/broker/docs", "/broker/chat"]);
+  ).toEqual(["/broker/", "/broker/", "/broker/", "/broker/docs", "/broker/chat"]);
   expect(await brokenRules(page)).toEqual([]);
   expect(await pixelsTooWide(page)).toBe(0);
   await page.getByRole("progressbar", { name: "1 KiB of 4 KiB left, about 1.5 min" }).waitFor();

@@ -142,7 +142,7 @@ it("pinned charts total imported readings, and dragging across one zooms all of 
   await page.mouse.move((await positionOf(10)).x, 5, { steps: 3 });
   await page.mouse.up();
   await hasRange("2024-03-10..2024-03-19");
-  await hasValues("240 kWh", "240");
+  await hasValues("240 kWh", "240", "about 19.38");
   await page.goBack();
   await hasValues("743 kWh", "743", "about 60");
   expect([await brokenRules(page), said]).toEqual([[], []]);
