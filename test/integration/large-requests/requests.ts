@@ -50,13 +50,18 @@ export function operationsOf(openApi: string): Operation[] {
   );
 }
 
-/** Splits a route that has a `separate` parameter into two variants, because that parameter cannot be combined with the others. */
+/** The parameters that cannot be combined with the others of their route. */
+const EXCLUSIVE = ["separate", "watch"];
+
+/** Splits a route that has such a parameter into a variant without it, and one with it alone. */
 export function variantsOf(operation: Operation): Operation[] {
   const { parameters = [] } = operation;
-  if (!parameters.some(({ name }) => name === "separate")) return [operation];
+  const exclusive = parameters.find(({ name }) => EXCLUSIVE.includes(name));
+  if (exclusive === undefined) return [operation];
+  const isNeeded = (it: Parameter): boolean => it === exclusive || it.required || it.name === "topic";
   return [
-    { ...operation, parameters: parameters.filter(({ name }) => name !== "separate") },
-    { ...operation, parameters: parameters.filter(({ name, required }) => name === "separate" || required) },
+    { ...operation, parameters: parameters.filter((it) => it !== exclusive) },
+    { ...operation, parameters: parameters.filter(isNeeded) },
   ];
 }
 
