@@ -5,13 +5,13 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { TopN } from "../../../../common/top-n.js";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.js";
 import { isEdge } from "../../../state-machine/effects.js";
 import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../base/report.js";
-import { type Lags, NO_LAG } from "../statistics/lags.js";
+import { type Lags, type MeteredSubscriber, NO_LAG } from "../statistics/lags.js";
 import type { Meters } from "../statistics/meters.js";
-import type { OwnClient } from "./own-clients.js";
+import { compareIds, type OwnClient } from "./own-clients.js";
 import { ORDERS } from "./shapes.js";
 
 type Name = Pick<ClientName, "id" | "edge">;
@@ -19,8 +19,8 @@ type Name = Pick<ClientName, "id" | "edge">;
 export interface NodeClientsSources {
   readonly links: NodeLinks;
   readonly meters: Meters;
-  readonly lags: Pick<Lags, "ofConnections">;
-  readonly clients: () => readonly OwnClient[];
+  readonly lags: Pick<Lags, "ofConnections" | "ofClients">;
+  readonly clients: () => readonly (OwnClient & MeteredSubscriber)[];
   /** Closes a client's connection to this process. Returns false if the client is not connected here. */
   readonly kick: (name: Name) => boolean;
 }
@@ -155,11 +155,12 @@ export class NodeClients {
   }
 
   async #ownKeys({ after, limit, withPublishers }: KeysAfter): Promise<string[]> {
-    const first = new TopN<string>(limit, (one, other) => Number(one > other) - Number(one < other));
-    await systemScheduler.each(this.#own(withPublishers), (client) => {
+    const first = new TopN<string>(limit, compareIds);
+    const offer = (client: OwnClient): void => {
       const key = clientKey(client);
       if (key > after) first.offer(key);
-    });
+    };
+    await systemScheduler.each(this.#own(withPublishers), offer, RANKED_PER_CHECK);
     return first.sorted();
   }
 
@@ -180,17 +181,21 @@ export class NodeClients {
   }
 
   async #ownRows(asked: readonly string[]): Promise<Connection[]> {
-    const { lags, meters } = this.#sources;
-    const table = await lags.ofConnections();
-    const { seconds } = meters;
+    const { clients, lags, meters } = this.#sources;
     const wanted = new Set(asked);
+    // Comparing the id first saves building a key for each of the other clients.
+    const ids = new Set(asked.map((key) => key.slice(0, key.lastIndexOf("\n"))));
+    const isWanted = (client: OwnClient): boolean => ids.has(client.id) && wanted.has(clientKey(client));
+    const subscribers = clients().filter(isWanted);
+    const publishers = [...meters.httpPublishers.values()].filter(isWanted);
+    const table = await lags.ofClients(subscribers);
+    const { seconds } = meters;
     const rows: Connection[] = [];
-    await systemScheduler.each(this.#own(true), (client) => {
-      const key = clientKey(client);
-      if (!wanted.has(key)) return;
+    await systemScheduler.each([...subscribers, ...publishers], (client: OwnClient) => {
       const { connectedAtMs: connectedAt, subscriptions = [], ...view } = client.view();
-      const figures = { rates: meters.rates(client.meter, seconds), ...(table.get(key) ?? NO_LAG) };
-      rows.push({ behind: false, ...view, subscriptions: [...subscriptions], connectedAt, ...figures });
+      const lag = table.get(clientKey(client)) ?? NO_LAG;
+      const rates = meters.rates(client.meter, seconds);
+      rows.push({ behind: false, ...view, subscriptions: [...subscriptions], connectedAt, rates, ...lag });
     });
     return rows;
   }

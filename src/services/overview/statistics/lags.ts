@@ -255,9 +255,16 @@ export class Lags {
   }
 
   async #countConnections(): Promise<LagTable> {
-    const { clients, machine, meters } = this.#sources;
+    const table = await this.ofClients(this.#sources.clients());
+    this.#recent = { table, atMs: this.#sources.clock.monotonicMs() };
+    return table;
+  }
+
+  /** Returns the lag of some of this process's connections, keyed by `clientKey`. */
+  async ofClients(clients: readonly MeteredSubscriber[]): Promise<LagTable> {
+    const { machine, meters } = this.#sources;
     const readers: Reader[] = [];
-    await systemScheduler.each(clients(), (client) => {
+    await systemScheduler.each(clients, (client) => {
       const backlog = client.backlog();
       if (backlog === null) return;
       const cursors = cursorsOf(backlog.subscriptions, backlog.cursor);
@@ -265,9 +272,7 @@ export class Lags {
       const outflow = waiting > 0 || cursors.size === 0 ? null : meters.rates(client.meter).messagesOut;
       readers.push({ key: clientKey(client), cursors, more: backlog.unacknowledged + waiting, outflow });
     });
-    const table = await this.#count(readers, new Map());
-    this.#recent = { table, atMs: this.#sources.clock.monotonicMs() };
-    return table;
+    return this.#count(readers, new Map());
   }
 
   #readerOf(session: Session): Reader {
