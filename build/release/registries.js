@@ -16,7 +16,13 @@ import { CHECKSUMS, FILES, hashOfFile, VERSION } from "./release-files.js";
  * @typedef {{ what: string, isPublished: boolean, publish: () => void }} Step
  */
 
-const NOT_IN_OCI_REGISTRY = /manifest unknown|name unknown/i;
+/**
+ * Matches what skopeo prints if a registry lacks a tag or its repository. GHCR uses the two error codes of the OCI
+ * distribution specification, and Harbor its own words. A manifest that is missing by its digest belongs to a tag that
+ * does exist.
+ */
+export const NOT_IN_OCI_REGISTRY =
+  /reading manifest (?!sha256:)\S+ in \S+: (?:manifest unknown|name unknown|unknown: (?:artifact|repository) \S+ not found)/i;
 const CHART_LAYER = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
 
 /**
