@@ -1,4 +1,4 @@
-/** Runs the commands and the Python worker of docs/backends/background-work.md against a real node. */
+/** Runs the commands of docs/backends/background-work.md, and its worker docs/recipes/worker.py, against a real node. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -34,7 +34,7 @@ const WORK = "print(topic, payload.decode(), flush=True)";
 
 /** Starts the page's worker, with the Python statement `more` added after it prints a job. */
 function pythonWorker(url: string, more: string): ChildProcessWithoutNullStreams {
-  const program = /```python\n(.*?)\n```/s.exec(PAGE)?.[1] ?? "";
+  const program = readText("docs/recipes/worker.py");
   const changed = program.replace(DOCUMENTED_URL, url).replace(WORK, `${WORK}; ${more}`);
   const worker = spawn("python3", ["-c", changed], { env: { PATH: process.env["PATH"] } });
   onTestFinished(() => void worker.kill("SIGKILL"));

@@ -144,8 +144,8 @@ it("nothing is published without names, from a fork, without the tag, with uncom
   expect(await refusal()).toContain("build these files");
 });
 
-it("the install page lists the releases that the campaigns compare with", () => {
-  const rows = readText("docs/start/install.md").matchAll(/^\| ([\d.]+) \| (\w+) \|/gm);
+it("the page on releases lists those that the campaigns compare with", () => {
+  const rows = readText("docs/contributing/releasing.md").matchAll(/^\| ([\d.]+) \| (\w+) \|/gm);
   expect(new Map([...rows].map(([, release, commit]) => [release, commit]))).toEqual(RELEASES);
 });
 

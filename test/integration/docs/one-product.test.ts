@@ -1,0 +1,59 @@
+/** Checks that the pages for users describe only the present release, and that the first ones use one URL form. */
+import { describe, expect, it } from "vitest";
+import { RELEASES } from "../../../load/lib/releases.js";
+import { readText } from "../../tidy/source.js";
+import { pagesUnder } from "./manual-pages.js";
+
+/** These pages explain upgrades, or the code and its tests. The terminology page has to name the API's `behaviour`. */
+const MAY_MENTION = /^docs\/(operations\/upgrades\.md|reference\/terminology\.md|internals\/|contributing\/)/;
+
+const PAGES = [
+  "README.md",
+  "SECURITY.md",
+  "docker/README.md",
+  ...["js", "chat", "examples"].map((name) => `clients/${name}/README.md`),
+  ...pagesUnder("docs").filter((page) => !MAY_MENTION.test(page)),
+];
+
+const NUMBERS = ["0.1.0", ...RELEASES.keys()].join("|").replaceAll(".", "\\.");
+const MENTION = new RegExp(
+  [
+    "cluster version",
+    "\\b(old|older|earlier) (release|build|node|client)s?\\b",
+    "\\b(release|build|node|member)s? (before|after|of|up to) [01]\\.\\d",
+    "\\b(releases?|runs?) [01]\\.\\d",
+    // A number inside a file name, an image's tag or another project's URL is no mention.
+    `(?<![\\w./:@\`_-])(${NUMBERS})(?!\\.?\\d)`,
+  ].join("|"),
+  "gi",
+);
+
+/** Returns the mentions in the hand-written parts of a page, which may span a line break. */
+function mentionsIn(markdown: string): readonly string[] {
+  const written = markdown.replace(/<!-- generated:.*?<!-- end -->/gs, "");
+  return written.replace(/\s+/g, " ").match(MENTION) ?? [];
+}
+
+describe("old releases and cluster versions", () => {
+  it("are mentioned on no page for users but the upgrade guide", () => {
+    expect(PAGES.flatMap((page) => mentionsIn(readText(page)).map((text) => `${page}: ${text}`))).toEqual([]);
+  });
+
+  it.each([
+    "This needs [cluster\nversion](upgrades.md) 11.",
+    "Nodes before 1.3 accept only objects.",
+    "A newcomer on release 1.2 is refused.",
+    "It needs a majority that runs 1.3 or later.",
+    "A 1.0.0 node may refuse it.",
+    "Older releases omit it.",
+  ])("are recognised in %j", (text) => {
+    expect(mentionsIn(text)).not.toEqual([]);
+  });
+});
+
+it.each(["README.md", ...pagesUnder("docs/start")])(
+  "%s names a topic only as /topic/RESOURCE?topic=",
+  (page) => {
+    expect(readText(page).match(/\/topics\/\S+|(?<!\/topic)\/\w+\?topic=/g)).toBeNull();
+  },
+);
