@@ -240,7 +240,7 @@ describe.concurrent("a release of 1.0.0", () => {
     const password = await release.type(SHOW_PASSWORD);
     const before = release.serving(0, 1, 2);
     release.set(FIRST_VALUES);
-    await underLoad(release, () => release.type(upgradeWithLimit));
+    await underLoad(release, () => release.type(upgradeWithLimit.replace("=N", "=11")));
     expect(release.serving(0, 1, 2).filter((uid) => !before.includes(uid))).toHaveLength(3);
     expect(await release.type(SHOW_PASSWORD)).toBe(password);
   });
