@@ -25,8 +25,8 @@ const MERGED = {
   internals: "internals/replication",
   "internals-features": "internals/features",
   notifications: "devices/alarms",
+  "older-releases": "operations/upgrades",
   operations: "operations/monitoring",
-  packaging: "../CONTRIBUTING",
   packing: "storage/storage",
   recovery: "storage/backup",
   "scheduled-backups": "storage/backup",
@@ -34,6 +34,7 @@ const MERGED = {
   testing: "web/embedding",
   tickets: "web/live-pages",
   "tls-recipes": "security/tls",
+  "upgrades-before-1.0": "operations/upgrades",
 };
 const files = new Set(["README.md"]);
 
