@@ -32,8 +32,7 @@ function downloads() {
  */
 function ownNames() {
   const names = readNames();
-  if (names === null)
-    throw new Error(`there is no ${NAMES_FILE}: follow the owner's steps in CONTRIBUTING.md`);
+  if (names === null) throw new Error(`there is no ${NAMES_FILE}: follow docs/contributing/publishing.md`);
   const repository = process.env["GITHUB_REPOSITORY"];
   if (repository !== names.repository)
     throw new Error(
