@@ -1,7 +1,7 @@
 /** Checks that the tutorial's commands print what the page shows. commands.pages.test.ts runs those for the cluster. */
 import { expect, it } from "vitest";
+import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";
-import { needs } from "../cli/pseudo-terminal.js";
 import { commandsOf, textUnder } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
@@ -18,7 +18,8 @@ const shownIn = (section: string): string[] =>
   [...textUnder(PAGE, section).matchAll(/```text\n(.*?)```/gs)].map(([, text = ""]) => comparable(text));
 
 it("the tutorial shows the real output of its steps with one node", { timeout: 60_000 }, async (context) => {
-  for (const program of ["curl", "mosquitto_pub"]) needs(context, program);
+  for (const program of ["curl", "mosquitto_pub"])
+    if (findProgram(program) === null) context.skip(`${program} is not installed here`);
   const shell = await Shell.open();
   await shell.type(["npx jangada serve"]);
   const printedBy = async (...commands: string[]): Promise<string> =>
