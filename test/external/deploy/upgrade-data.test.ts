@@ -1,83 +1,58 @@
-/** Tests that this build opens the data directory and the backup that each released build has written. */
+/** Tests that this build opens the data directories and the backup of every release, with all features' data. */
 import { join } from "node:path";
-import { connect, connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { runCommand } from "../../../load/lib/commands.js";
-import { HttpConnection, readHistory } from "../../../load/lib/http-client.js";
 import { builtFile } from "../../../load/lib/paths.js";
-import { builtCheckout, programOf, RELEASES } from "../../../load/lib/releases.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
+import { RELEASES } from "../../../load/lib/releases.js";
+import { startServer } from "../../../load/lib/server.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { testDirectory } from "../../support/cleanup.js";
+import { OldCluster, positionOf, VERSIONS } from "./old-data/old-cluster.js";
+import { SLOWLY } from "./old-data/site.js";
 
-/** The first release has no backups. */
-const FIRST = "fb81f78";
-const BEFORE_1_0 = [FIRST, "098de97", "4b71903", "4d5b3ab"];
-const READINGS = Array.from({ length: 2_000 }, (_, at) => JSON.stringify({ at, text: "é".repeat(at % 300) }));
-const DEVICE = { clientId: "lamp", clean: false, reconnectPeriod: 0 };
+const CURRENT = builtFile("jangada.js");
 
-const urlOf = (protocol: "http" | "mqtt", server: Server): string =>
-  `${protocol}://${server[protocol].host}:${server[protocol].port}`;
+it("every release is tested", () => {
+  expect([...VERSIONS.keys()]).toEqual(expect.arrayContaining([...RELEASES.keys()]));
+});
 
-async function started(dataDir: string, program?: string): Promise<Server> {
-  const server = await startServer({ dataDir, program, readyTimeoutMs: 120_000 });
-  onTestFinished(async () => void (await server.child.stop("SIGKILL")));
-  return server;
-}
-
-async function publish(server: Server, topic: string, payloads: string[], retain = false): Promise<void> {
-  const client = await connectAsync(urlOf("mqtt", server), { reconnectPeriod: 0 });
-  await Promise.all(payloads.map((payload) => client.publishAsync(topic, payload, { qos: 1, retain })));
-  await client.endAsync();
-}
-
-async function expectWhole(server: Server): Promise<void> {
-  const history: unknown[] = [];
-  const connection = new HttpConnection(server.http);
-  await readHistory(connection, "readings", ({ payload }) => history.push(payload)).finally(() =>
-    connection.close(),
-  );
-  expect(history).toEqual(READINGS);
-
-  // The listener has to be there before the CONNACK, which the queued commands follow at once.
-  const device = connect(urlOf("mqtt", server), DEVICE);
-  onTestFinished(() => device.endAsync(true));
-  const received: string[] = [];
-  device.on("message", (topic, payload) => received.push(`${topic} ${payload}`));
-  await expect.poll(() => received, { timeout: 30_000 }).toEqual(["lamp/set on", "lamp/set off"]);
-  await device.subscribeAsync("lamp/state");
-  await expect.poll(() => received.slice(2), { timeout: 30_000 }).toEqual(["lamp/state dim"]);
-}
-
-it.each([...BEFORE_1_0, ...RELEASES.keys()])(
-  "messages, retained messages and a persistent session of %s survive, in its data and in its backup",
+it.each([...VERSIONS.keys()])(
+  "a killed cluster of %s and its backup open with all their data",
   async (release) => {
-    const old = programOf(await builtCheckout(release));
-    const directory = testDirectory("released-data");
-    const [data, backup, restored] = [
-      join(directory, "data"),
-      join(directory, "backup"),
-      join(directory, "restored"),
-    ];
+    const old = await OldCluster.start(release);
+    const { cluster, testbed } = old;
 
-    // The first half is in a checkpoint, and the second only in the log.
-    let server = await started(data, old);
-    const device = await connectAsync(urlOf("mqtt", server), DEVICE);
-    await device.subscribeAsync("lamp/set", { qos: 1 });
-    await device.endAsync();
-    await publish(server, "readings", READINGS.slice(0, 1_000));
-    await publish(server, "lamp/state", ["dim"], true);
-    await publish(server, "lamp/set", ["on"]);
-    await server.child.stop("SIGTERM");
-    server = await started(data, old);
-    await publish(server, "readings", READINGS.slice(1_000));
-    await publish(server, "lamp/set", ["off"]);
-    if (release !== FIRST)
-      await runCommand(process.execPath, old, "backup", backup, "--url", urlOf("http", server));
-    await server.child.stop("SIGKILL");
+    // The first member to be killed gets the later rounds from a peer, so this build applies their log entries.
+    await old.writeFeatures("first");
+    await (await cluster.follower()).kill();
+    await old.writeFeatures("second");
+    if (old.hasBackups) await old.backUp(await cluster.follower());
+    await old.writeFeatures("third");
+    const backup = old.hasBackups ? await old.backUp(await cluster.leader()) : null;
+    const acknowledged = await old.killLastTwo();
 
-    await expectWhole(await started(data));
-    if (release === FIRST) return;
-    await runCommand(process.execPath, builtFile("jangada.js"), "restore", backup, "--data-dir", restored);
-    await expectWhole(await started(restored));
+    const positions = await Promise.all(cluster.nodes.map(positionOf));
+    expect(new Set(positions.map(({ checkpoint }) => checkpoint)).size, "different checkpoints").toBe(3);
+    expect(new Set(positions.map(({ logEnd }) => logEnd)).size, "different ends of the logs").toBe(3);
+
+    for (const { id } of cluster.nodes) testbed.give(id, CURRENT);
+    await Promise.all(cluster.nodes.map((member) => member.start()));
+    await old.checkFeatures(cluster.nodes);
+    const sites = cluster.nodes.map((member) => old.siteOf(member));
+    const uncommitted = await sites[0]!.history("uncommitted");
+    for (const site of sites) {
+      expect(await site.payloads("last")).toEqual(acknowledged);
+      expect(await site.history("uncommitted")).toEqual(uncommitted);
+      const version = async () => (await site.json("GET", "/overview")).behaviour;
+      await expect.poll(version, SLOWLY).toBe(NEWEST_CLUSTER_VERSION);
+    }
+    await cluster.close();
+    if (backup === null) return;
+
+    const dataDir = join(testDirectory("restored"), "data");
+    await runCommand(process.execPath, CURRENT, "restore", backup, "--data-dir", dataDir);
+    const restored = await startServer({ dataDir, readyTimeoutMs: 120_000 });
+    onTestFinished(async () => void (await restored.child.stop("SIGKILL")));
+    await old.checkRestored(restored);
   },
 );
