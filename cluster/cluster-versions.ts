@@ -43,10 +43,14 @@ export class ClusterVersions {
    * respond.
    */
   async common(): Promise<number | null> {
-    const versions = await Promise.all(
-      [...this.#membership.addresses().keys()].map((member) => this.#ask(member)),
-    );
+    const versions = [...(await this.limits()).values()];
     return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));
+  }
+
+  /** Returns the limit that each member reports, or `null` for one that does not respond. */
+  async limits(): Promise<ReadonlyMap<NodeId, number | null>> {
+    const members = [...this.#membership.addresses().keys()];
+    return new Map(await Promise.all(members.map(async (id) => [id, await this.#ask(id)] as const)));
   }
 
   /**
