@@ -59,6 +59,17 @@ export function count(least: number, most: number, placeholder = "N"): SettingKi
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
 }
 
+/**
+ * Returns the setting type for the highest allowed cluster version. `oldest` is the lowest at which a node serves
+ * clients. A lower value was valid in earlier releases, so the error names the upgrade step.
+ */
+export function clusterVersionLimit(oldest: number): SettingKind<number> {
+  const kind = count(oldest, 255);
+  const step = `for a cluster below version ${oldest}, remove the setting from all members, and see "Upgrading from before 1.3.0" in docs/operations/upgrades.md`;
+  const read = (raw: unknown): unknown => kind.schema.safeParse(raw).data;
+  return { ...kind, schema: z.preprocess(read, z.int(must(`${kind.expected} (${step})`))) };
+}
+
 /** Returns the setting type for a number above 0, which may have a fraction. */
 export function positiveNumber(): SettingKind<number> {
   const expected = "a number above 0 without a unit, such as 50 or 2.5";

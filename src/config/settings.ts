@@ -7,6 +7,7 @@ import { DAY_MS } from "../../common/units.js";
 import { AUTOMATIC, FOREVER, limits, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
 import {
   bytes,
+  clusterVersionLimit,
   count,
   countOr,
   duration,
@@ -298,9 +299,9 @@ const cluster = {
   },
   clusterVersionMax: {
     name: "max-cluster-version",
-    kind: optional(count(8, 255)),
+    kind: optional(clusterVersionLimit(11)),
     defaultValue: null,
-    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, 1.3.0 has 11, and 2.0.0 has 12",
+    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.3.0 has version 11, and 2.0.0 has 12",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",

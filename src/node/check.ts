@@ -121,6 +121,9 @@ async function dryRunStartup(
     try {
       await core.member.dryRun();
       assertFitsWorkers(config, core);
+      const { advice } = core.member.maintenance.servingUpgrader;
+      // A single node upgrades its data by itself.
+      if (advice !== null && !core.member.raft.isOnlyMember) attempt.logger.warn({}, advice);
       if (!existsSync(shadow.original)) attempt.tell(`${shadow.original} does not exist, and would be made`);
       // Report a partly written entry at the end of the Raft log, unless a node is running in this data
       // directory. That node may simply be in the middle of writing the entry.

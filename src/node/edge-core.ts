@@ -15,6 +15,8 @@ import { Mirror } from "../replica/feed/mirror.js";
 import { MirrorStore } from "../replica/feed/mirror-store.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
+import { oldVersionAdvice } from "../replica/maintenance/serving-upgrader.js";
+import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import { RemoteSeries } from "../store/summaries/remote.js";
 import type { ReplicationHalf } from "./core.js";
@@ -142,6 +144,9 @@ export class EdgeCore implements ReplicationHalf {
     const { uplink } = this;
     lifecycle.awaited = () => {
       if (uplink.trouble !== null) return `a member (${uplink.trouble})`;
+      const { streamTag, clusterVersion } = this.mirror.machine;
+      if (streamTag !== "" && clusterVersion < OLDEST_SERVING_VERSION)
+        return `the cluster's upgrade. ${oldVersionAdvice(clusterVersion)}`;
       return this.#leaderId === "" ? "the cluster to have a leader" : "its member to send the state";
     };
     lifecycle.lacksPeers = () => uplink.trouble !== null || this.#leaderId === "";
@@ -286,7 +291,10 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   #askForAdmission(): void {
-    if (this.#incarnation !== 0 || this.#isAsking || this.mirror.machine.streamTag === "") return;
+    if (this.#incarnation !== 0 || this.#isAsking) return;
+    // An edge that is not registered does not finish its startup, and so serves no client at an old version.
+    const { streamTag, clusterVersion } = this.mirror.machine;
+    if (streamTag === "" || clusterVersion < OLDEST_SERVING_VERSION) return;
     this.#isAsking = true;
     const asked = (): void => {
       this.#isAsking = false;

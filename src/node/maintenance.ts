@@ -20,6 +20,7 @@ import type { DueMessageGate } from "../replica/maintenance/due-message-gate.js"
 import { EmptyTopicRemover } from "../replica/maintenance/empty-topic-remover.js";
 import { createEmptyTopicsCheck } from "../replica/maintenance/empty-topics.js";
 import { NodeLiveness } from "../replica/maintenance/node-liveness.js";
+import { ServingUpgrader } from "../replica/maintenance/serving-upgrader.js";
 import { Timekeeper } from "../replica/maintenance/timekeeper.js";
 import type { Submitter } from "../replica/submitting/submitter.js";
 import { CatchUpWatch } from "../replica/watches/catch-up-watch.js";
@@ -63,6 +64,7 @@ export interface MemberMaintenance {
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
+  readonly servingUpgrader: ServingUpgrader;
   readonly retention: RetentionService;
   readonly evictions: TopicEvictions;
   readonly settings: MemberSettings;
@@ -107,7 +109,15 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     goneAfterMs: limits.nodeGoneAfterMs,
     onDeclaredDown: (node) => lostEdges.declaredDown(node),
   });
-  const versionUpgrader = createClusterVersionUpgrader(ports, group);
+  const servingUpgrader = new ServingUpgrader({
+    submit,
+    logger,
+    machine: () => replica.machine,
+    isReadyLeader: () => raft.isReadyLeader,
+    voters: () => raft.status().voters,
+    limits: () => raft.clusterVersions.limits(),
+  });
+  const versionUpgrader = createClusterVersionUpgrader(ports, group, servingUpgrader);
   const topics = new EmptyTopicRemover({
     ...shared,
     // Only the leader removes empty topics, so returning false here turns that cleanup off. Without
@@ -183,6 +193,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     catchUp,
     timekeeper,
     liveness,
+    servingUpgrader,
     retention,
     evictions,
     settings,
@@ -249,6 +260,7 @@ function isServing(raft: RaftNode, member: string): boolean {
 function createClusterVersionUpgrader(
   { clusterVersion: supported, config, limits, logger }: MemberPorts,
   { raft, replica, submitter, clock, feeds, edges }: MaintenanceParts,
+  servingUpgrader: ServingUpgrader,
 ): ClusterVersionUpgrader {
   const newest = Math.min(supported, config.clusterVersionMax ?? supported);
   raft.clusterVersions.limit = newest;
@@ -261,7 +273,9 @@ function createClusterVersionUpgrader(
       return [...voters, ...learners].filter((id) => id !== config.nodeId);
     },
     nodesUp: () => replica.machine.nodes.up(),
-    isStarting: () => edges.isStarting,
+    // A leader of release 1.3.0 upgrades only when no member expects edges to return. A member that cannot
+    // start before that upgrade must therefore expect none.
+    isStarting: () => edges.isStarting && !servingUpgrader.isNeeded,
     returnMs: limits.edgeGoneAfterMs,
   });
   return new ClusterVersionUpgrader({

@@ -36,6 +36,8 @@ import type { Serving, StateListener, Upstream } from "./serving.js";
 
 /** How often a starting node checks whether the cluster has committed the log entry that initializes it. */
 const START_POLL_MS = 2;
+/** How long a leader waits before it asks the members again whether they support a version that it serves. */
+const UPGRADE_RETRY_MS = 100;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
 
@@ -378,14 +380,22 @@ export class LocalMember {
   #reportStartupProgress(): () => void {
     const { logger, lifecycle, directory, clock } = this.#ports;
     const { raft, maintenance } = this;
-    lifecycle.awaited = () =>
+    const { servingUpgrader } = maintenance;
+    const awaitedPeers = (): string =>
       maintenance.catchUp.addTo(
         raft.isAbstaining
           ? awaitedByCopy(raft.copyGuard.awaitedVoters, raft.peers())
           : awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet),
       );
+    lifecycle.awaited = () => {
+      const { advice } = servingUpgrader;
+      if (advice === null) return awaitedPeers();
+      const hasLeader = raft.status().leaderId !== "";
+      return `${hasLeader ? maintenance.catchUp.addTo("the cluster's upgrade") : awaitedPeers()}. ${advice}`;
+    };
     lifecycle.lacksPeers = () =>
-      raft.peers().length > 0 && (raft.status().leaderId === "" || raft.changes.unmet.length > 0);
+      raft.peers().length > 0 &&
+      (raft.status().leaderId === "" || raft.changes.unmet.length > 0 || servingUpgrader.advice !== null);
     const notice = (level: "info" | "warn"): void => {
       const { leaderId, roster } = raft.status();
       const joining = roster.clusterId === "" && directory.ticket !== null;
@@ -403,6 +413,30 @@ export class LocalMember {
   }
 
   /**
+   * Waits until the cluster version is one that this release serves, and raises it if this node is the leader.
+   * Resolves with the position of the last message from before this node did so, or else with `null`.
+   */
+  async #untilServingVersion(): Promise<number | null> {
+    const { lifecycle, clock } = this.#ports;
+    const { raft, replica } = this;
+    const { servingUpgrader, timekeeper } = this.maintenance;
+    const mustWait = (): boolean => servingUpgrader.isNeeded && lifecycle.phase === "starting";
+    let head: number | null = null;
+    while (mustWait()) {
+      // A new cluster writes nothing until all its initial members have connected.
+      const mayUpgrade = raft.isReadyLeader && (replica.machine.streamTag !== "" || raft.changes.isFounded);
+      if (mayUpgrade) {
+        head ??= replica.machine.head;
+        // The leader needs the cluster's time for every entry that it appends.
+        await timekeeper.start(() => mustWait() && !raft.diskPressure.isPaused);
+        await servingUpgrader.attempt();
+      }
+      if (mustWait()) await sleep(clock, mayUpgrade ? UPGRADE_RETRY_MS : START_POLL_MS);
+    }
+    return head;
+  }
+
+  /**
    * Waits at startup until this node has applied all committed log entries. Then tells the cluster that the
    * node has restarted, so that its former clients count as disconnected.
    *
@@ -417,6 +451,7 @@ export class LocalMember {
     const isStarting = (): boolean => lifecycle.phase === "starting";
     const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
     const isOnlyVoter = raft.status().voters.join() === this.#ports.config.nodeId;
+    const headBeforeUpgrade = await this.#untilServingVersion();
     while (replica.machine.streamTag === "" && isStarting()) {
       // Submit the command that initializes a new cluster, once all initial members have connected. Always
       // sleep before retrying: with a full disk the command fails immediately, and this loop would otherwise
@@ -430,7 +465,9 @@ export class LocalMember {
     await this.#caughtUp();
     // An operator who moves the members in turn stops the next one when this one is ready.
     while (raft.isAbstaining && mayWrite()) await sleep(clock, START_POLL_MS);
-    const { head } = replica.machine;
+    // The upgrade's log entry may have published delayed messages, which the original of a copied data directory
+    // does not have. Their event ids must not count as the original's.
+    const head = headBeforeUpgrade ?? replica.machine.head;
     await timekeeper.start(mayWrite);
     this.#tagRenewal.start();
     while (this.#tagRenewal.isPending && mayWrite()) await sleep(clock, START_POLL_MS);

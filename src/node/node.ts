@@ -4,7 +4,6 @@
  */
 
 import { nodeDisk } from "../../common/node-disk.js";
-import { limits } from "../base/limits/limits.js";
 import { systemClock } from "../base/runtime/clock.js";
 import { everyStep } from "../base/runtime/every-step.js";
 import type { ServeConfig } from "../config/config.js";
@@ -21,13 +20,12 @@ import { LastBackup } from "../services/backup/last-backup.js";
 import { MemberBackups } from "../services/backup/member-backups.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
-import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import { awaitIdentity, replacingIfOutdated, withNodeId } from "./auto-replace.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
 import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.js";
-import { type StartupObserver, StoppedEarly, sleep } from "./lifecycle.js";
+import { type StartupObserver, StoppedEarly } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { trackingRejection } from "./peer-rejection.js";
 import { systemPorts } from "./ports.js";
@@ -44,13 +42,6 @@ export type StartOptions = NodeStartOptions & StartupObserver;
  * because build/bundle.js puts both in the same folder.
  */
 const WORKER = new URL("./worker.js", import.meta.url);
-/**
- * How long startup waits for a new cluster to enable its newest features by raising the cluster version. The
- * leader does that once all members have told it which versions they support. It asks them periodically, and
- * a busy member may not answer at first, so this allows for five tries.
- */
-const FIRST_UPGRADE_TIMEOUT_MS = 5 * limits.clusterVersionCheckPeriodMs;
-const FIRST_UPGRADE_POLL_MS = 2;
 
 /**
  * Creates and starts a node. Rejects with:
@@ -232,7 +223,7 @@ function createEdgeGate(front: Front, core: Core): MemberEdgeGate {
 }
 
 function workersNode(core: Core, front: Front): WorkersNode {
-  const { serving, ports } = core;
+  const { ports } = core;
   const { feeds } = core.member;
   return {
     accept: (purpose, socket) => {
@@ -243,8 +234,6 @@ function workersNode(core: Core, front: Front): WorkersNode {
     isFed: (name) => feeds.has(name),
     end: (name) => feeds.end(name),
     obstacle: () => {
-      if (serving.broker.state.clusterVersion < EDGES_SINCE)
-        return "not every member has yet been seen to run a release that knows workers";
       if (ports.storage.space.refuses({ kind: "tick" })) return "the disk is full";
       const readiness = ports.lifecycle.readiness();
       return readiness.ready ? null : readiness.reason;
@@ -287,24 +276,12 @@ async function listenThenStartCore(
         ports.network({ ...trackingRejection(gate, parts.lifecycle), onOtherDirectoryExpected }),
     });
     core.member.edges.isStarting = true;
-    await keptAlive(startCore(core).then(() => waitForFirstUpgrade(core)));
+    await keptAlive(startCore(core));
     return { core, storage, guard };
   } catch (error) {
     front.abandon();
     throw error;
   }
-}
-
-/**
- * Waits briefly for a new cluster to adopt the newest cluster version. A new cluster begins at the first
- * version, and rejects newer features with `upgrade_pending` until its leader upgrades it a moment later.
- * Without this wait, a client could get that error after /readyz has reported success.
- */
-async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promise<void> {
-  const deadlineMs = systemClock.monotonicMs() + FIRST_UPGRADE_TIMEOUT_MS;
-  const isNew = (): boolean => broker.state.clusterVersion === FIRST_CLUSTER_VERSION && broker.head === 0;
-  while (isNew() && ports.lifecycle.phase === "serving" && systemClock.monotonicMs() < deadlineMs)
-    await sleep(systemClock, FIRST_UPGRADE_POLL_MS);
 }
 
 /**

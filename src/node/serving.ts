@@ -31,7 +31,13 @@ import type { QueueParts } from "../services/queues/parts.js";
 import { Requests } from "../services/requests/requests.js";
 import { CommandSchemaCheck } from "../services/schemas/schema-check.js";
 import { ShareService } from "../services/shares/share-service.js";
-import { CORRECTIONS_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
+import {
+  CORRECTIONS_SINCE,
+  DEADLINES_SINCE,
+  OLDEST_SERVING_VERSION,
+  PUBLISHERS_SINCE,
+} from "../state-machine/cluster-version.js";
+import type { Command } from "../state-machine/command.js";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
@@ -262,6 +268,9 @@ function createAdmission(
   });
   const diskQuotas = new DiskQuotas({ machine, freeSpace: upstream.diskFreeSpace });
   const fullSignal = new FullSignal({ machine, diskQuotas, disk: upstream.disk, clock, logger, submit });
+  // Startup does not end below the oldest serving version, and only the upgrade may be submitted there.
+  const awaitsUpgrade = ({ kind }: Command): boolean =>
+    machine().clusterVersion < OLDEST_SERVING_VERSION && kind !== "adopt-behaviour";
   const admission = new AdmissionControl({
     fullSignal,
     evictor,
@@ -270,7 +279,10 @@ function createAdmission(
     memory,
     diskQuotas,
     disk: upstream.disk,
-    unavailability: (command) => lifecycle.refusal(command) ?? (upstream.isAdmitted() ? null : "not_ready"),
+    unavailability: (command) => {
+      const isReady = upstream.isAdmitted() && !(lifecycle.phase === "starting" && awaitsUpgrade(command));
+      return lifecycle.refusal(command) ?? (isReady ? null : "not_ready");
+    },
     unreadMs: () => stalls.unreadMs(),
     topicsMax: config.topicsMax,
     queueLimits: limits.submit,

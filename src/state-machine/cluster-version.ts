@@ -55,6 +55,7 @@ import { FatalError } from "../base/errors.js";
  */
 export const FIRST_CLUSTER_VERSION = 1;
 export const NEWEST_CLUSTER_VERSION = 12;
+export const OLDEST_SERVING_VERSION = 11;
 export const ENDING_TOPICS_SINCE = 2;
 export const HIGHER_LIMITS_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;

@@ -1,12 +1,12 @@
 /**
  * Completes a rolling upgrade by raising the cluster version (state-machine/cluster-version.ts), once every
  * Raft member and every running edge server supports a newer one. The leader needs a response from all
- * members, because an absent one may come back with its old release.
+ * members, because an absent one may come back with its old release. It starts after serving-upgrader.ts has done
+ * its part.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import type { Command } from "../../state-machine/command.js";
 import type { Done } from "../submitting/batch.js";
 
@@ -79,8 +79,7 @@ export class ClusterVersionUpgrader {
   }
 
   async #suitsEdges(next: number): Promise<boolean> {
-    const { clusterVersion, edgesLacking, clock, logger } = this.#options;
-    if (clusterVersion() < EDGES_SINCE) return true;
+    const { edgesLacking, clock, logger } = this.#options;
     const edges = await edgesLacking(next);
     if (edges === null) return false;
     if (edges.length === 0) return true;
@@ -97,13 +96,10 @@ export class ClusterVersionUpgrader {
 
   #adopt(clusterVersion: number): Promise<void> {
     const { submit, logger } = this.#options;
-    // Every new cluster starts at the first cluster version and upgrades at once. That upgrade is of no
-    // interest to the operator, so log it at debug level.
-    const level = this.#options.clusterVersion() === FIRST_CLUSTER_VERSION ? "debug" : "info";
     return new Promise((resolve) => {
       submit({ kind: "adopt-behaviour", clusterVersion }, (result) => {
         if (result.kind === "done")
-          logger[level](
+          logger.info(
             { behaviour: clusterVersion },
             "the upgrade is complete: all members run a release with the new features",
           );

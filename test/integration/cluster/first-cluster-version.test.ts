@@ -1,18 +1,13 @@
 /** Tests that a new node supports every feature as soon as it reports that it is ready. */
 import { expect, it, vi } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.js";
+import { ClusterVersions } from "../../../cluster/cluster-versions.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
+import { overviewAt } from "../retention/support.js";
 
-it("a new node becomes ready only at the newest cluster version, even if the leader's upgrade is delayed", async () => {
-  const { start } = ClusterVersionUpgrader.prototype;
-  const late = vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockImplementation(function (
-    this: ClusterVersionUpgrader,
-  ) {
-    setTimeout(() => start.call(this), limits.clusterVersionCheckPeriodMs);
-  });
-  const node = await autoClose(startTestNode().finally(() => late.mockRestore()));
-  expect((await new Api(node.url).ask("PUT /consumers/jobs", { filters: ["jobs"] })).outcome).toBe(201);
+it("a new node becomes ready only at the newest cluster version, even if a member is slow to report its own", async () => {
+  const limits = vi.spyOn(ClusterVersions.prototype, "limits").mockResolvedValueOnce(new Map([["1", null]]));
+  const node = await autoClose(startTestNode().finally(() => limits.mockRestore()));
+  expect((await overviewAt(node.url)).behaviour).toBe(NEWEST_CLUSTER_VERSION);
 });

@@ -6,7 +6,7 @@ import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-versi
 import { overviewAt, publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
-const LIMIT = "--max-cluster-version=9";
+const LIMIT = "--max-cluster-version=11";
 
 it("--max-cluster-version on one member stops the cluster version from rising, but cannot lower it", async () => {
   const cluster = new GrownCluster();
@@ -15,8 +15,8 @@ it("--max-cluster-version on one member stops the cluster version from rising, b
   await cluster.start(2, LIMIT, "--learner");
   const common = vi.spyOn(ClusterVersions.prototype, "common");
   await cluster.start(1);
-  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(9);
-  expect(await version()).toBe(9);
+  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(11);
+  expect(await version()).toBe(11);
 
   await cluster.start(2, "--learner");
   await expect.poll(version).toBe(NEWEST_CLUSTER_VERSION);
@@ -34,8 +34,8 @@ it("POST /cluster/check reports the next cluster version when an upgrade is abou
   // Disable the automatic upgrade. Otherwise the cluster version would rise a few seconds after the last restart.
   vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockReturnValue();
   await cluster.start(1);
-  expect(await check()).toMatchObject({ behaviour: 9, nextBehaviour: 9 });
+  expect(await check()).toMatchObject({ behaviour: 11, nextBehaviour: 11 });
 
   await cluster.start(2, "--learner");
-  await expect.poll(check).toMatchObject({ behaviour: 9, nextBehaviour: NEWEST_CLUSTER_VERSION });
+  await expect.poll(check).toMatchObject({ behaviour: 11, nextBehaviour: NEWEST_CLUSTER_VERSION });
 });

@@ -13,6 +13,7 @@ import { settingsHelp } from "../../../src/config/help.js";
 import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { also, other } from "./values.js";
 
 /** `files` maps paths to contents. No other file exists. */
@@ -148,6 +149,11 @@ describe("configuration errors", () => {
       "a bad value in a flag",
       [["--mqtt-port", "abc"]],
       'flag --mqtt-port: must be a whole number from 0 to 65535, not "abc"',
+    ],
+    [
+      "a cluster version at which no client is served",
+      [["--max-cluster-version", String(OLDEST_SERVING_VERSION - 1)]],
+      `flag --max-cluster-version: must be a whole number from ${OLDEST_SERVING_VERSION} to 255 (for a cluster below version 11, remove the setting from all members, and see "Upgrading from before 1.3.0" in docs/operations/upgrades.md), not "10"`,
     ],
     [
       "a bad value in a variable",

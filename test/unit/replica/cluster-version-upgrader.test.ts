@@ -22,10 +22,10 @@ async function pass(seconds: number): Promise<void> {
 beforeEach(() => {
   clock = new ManualClock();
   submitted = [];
-  known = 2;
+  known = 12;
   edges = [];
   isLeader = true;
-  behaviour = 1;
+  behaviour = 11;
 });
 
 function start(logger: Logger = silentLogger): void {
@@ -49,19 +49,19 @@ function start(logger: Logger = silentLogger): void {
 it("a single node upgrades its cluster version immediately at startup", async () => {
   start();
   await new Promise((resolve) => setImmediate(resolve));
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 12 }]);
 });
 
 it("the leader proposes the upgrade exactly once, as soon as all members support the version", async () => {
   known = null;
   start();
   await pass(3);
-  known = 1;
+  known = 11;
   await pass(3);
   expect(submitted).toEqual([]);
-  known = 2;
+  known = 12;
   await pass(5);
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 12 }]);
 });
 
 it("a follower does not propose an upgrade", async () => {
@@ -72,7 +72,7 @@ it("a follower does not propose an upgrade", async () => {
 });
 
 it("the leader delays a cluster version upgrade for older edges, and logs their names periodically", async () => {
-  [behaviour, known, edges] = [6, 7, null];
+  edges = null;
   const warn = vi.fn();
   start({ ...silentLogger, warn });
   await pass(3);
@@ -88,27 +88,12 @@ it("the leader delays a cluster version upgrade for older edges, and logs their 
   ]);
   edges = [];
   await pass(2);
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 7 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 12 }]);
 });
 
-it("a new cluster adopts the newest cluster version without waiting for edges", async () => {
-  edges = null;
-  start();
+it("the leader logs that the upgrade is complete", async () => {
+  const info = vi.fn();
+  start({ ...silentLogger, info });
   await pass(1);
-  expect(behaviour).toBe(2);
+  expect(info.mock.calls).toEqual([[{ behaviour: 12 }, expect.stringContaining("the upgrade is complete")]]);
 });
-
-it.each([
-  ["a new cluster", 1, []],
-  ["an upgraded cluster", 5, [[{ behaviour: 6 }, expect.stringContaining("the upgrade is complete")]]],
-])(
-  "a new cluster version is logged at level info only if it is an upgrade (case: %s)",
-  async (_what, from, lines) => {
-    [behaviour, known] = [from, from + 1];
-    const info = vi.fn();
-    start({ ...silentLogger, info });
-    await pass(1);
-    expect(behaviour).toBe(from + 1);
-    expect(info.mock.calls).toEqual(lines);
-  },
-);

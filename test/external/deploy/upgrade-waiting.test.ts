@@ -1,0 +1,91 @@
+/** Tests, against real releases, that this build waits below the oldest serving version, and when it stops waiting. */
+import { readFileSync } from "node:fs";
+import { expect, it, onTestFinished } from "vitest";
+import { BuildTestbed } from "../../../load/lib/build-testbed.js";
+import { Cluster } from "../../../load/lib/cluster.js";
+import type { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { askOnce } from "../../../load/lib/http-client.js";
+import { builtFile } from "../../../load/lib/paths.js";
+import { builtCheckout, LAST_RELEASE, programOf } from "../../../load/lib/releases.js";
+import { accepts } from "../../../load/lib/support.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { OldCluster } from "./old-data/old-cluster.js";
+import { Site, SLOWLY } from "./old-data/site.js";
+
+const CURRENT = builtFile("jangada.js");
+const ADVICE = /at cluster version 10.*stop all members.*release 1\.3\.0/;
+
+const versionAt = (node: ClusterNode): Promise<number> => node.metric("jangada_behaviour");
+
+/** Starts a node of this build, and checks that it says why it waits, is alive, and serves nothing. */
+async function startWaiting(testbed: BuildTestbed, node: ClusterNode) {
+  testbed.give(node.id, CURRENT);
+  const child = await node.spawn();
+  onTestFinished(async () => void (await child.stop("SIGKILL")));
+  const get = (path: string) => askOnce(node.http, "GET", path);
+  await expect
+    .poll(() => get("/readyz"), SLOWLY)
+    .toEqual({ status: 503, body: expect.stringMatching(ADVICE) });
+  await expect.poll(() => readFileSync(node.place.logFile, "utf8"), SLOWLY).toMatch(ADVICE);
+  expect((await get("/healthz")).status).toBe(200);
+  expect((await get("/topics")).status).toBe(503);
+  expect(await accepts(node.mqtt.port)).toBe(false);
+  return child;
+}
+
+it("a member waits among those of 1.2.0, and a majority of this build opens the data without the third", async () => {
+  const old = await OldCluster.start("1.2.0");
+  const { cluster, testbed } = old;
+  await old.writeFeatures("first");
+  const first = await cluster.follower();
+  await first.kill();
+  const waiting = await startWaiting(testbed, first);
+  await old.writeFeatures("second");
+  expect((await askOnce(first.http, "GET", "/readyz")).status).toBe(503);
+  await waiting.stop("SIGTERM");
+  await cluster.close();
+
+  const [second, third] = cluster.nodes.filter((node) => node !== first) as [ClusterNode, ClusterNode];
+  for (const { id } of cluster.nodes) testbed.give(id, CURRENT);
+  await Promise.all([first.start(), second.start()]);
+  expect(await versionAt(first)).toBe(OLDEST_SERVING_VERSION);
+  await old.checkFeatures([first, second]);
+
+  // The third member's checkpoint is below the cluster's version, and a new member replays the log from version 1.
+  await third.start();
+  await old.checkFeatures([third]);
+  await old.siteOf(await cluster.add()).publish("joined", "yes");
+});
+
+it("a cluster that is held at version 10 is upgraded through 1.3.0, even if a member of this build already waits", async () => {
+  const last = programOf(await builtCheckout(LAST_RELEASE));
+  const testbed = new BuildTestbed(testDirectory("held"), last);
+  for (const id of [1, 2, 3]) testbed.give(id, last, ["--max-cluster-version", "10"]);
+  const cluster = await autoClose(Cluster.start({ size: 3, testbed }));
+  await new Site(cluster.node(1), undefined).publish("a", "before");
+
+  const first = await cluster.follower();
+  await first.stop();
+  testbed.give(first.id, CURRENT, ["--max-cluster-version", "10"]);
+  await expect(first.start()).rejects.toThrow(/Upgrading from before 1\.3\.0/);
+  await startWaiting(testbed, first);
+  for (const node of cluster.running) {
+    await node.stop();
+    testbed.give(node.id, last);
+    await node.start();
+  }
+  await expect.poll(() => new Site(first, undefined).payloads("a"), SLOWLY).toEqual(["before"]);
+  expect(await versionAt(first)).toBe(OLDEST_SERVING_VERSION);
+});
+
+it.each([[[1]], [[1, 2]]])(
+  "a new cluster starts with this build on the members %j, and 1.3.0 on the rest",
+  async (ids) => {
+    const testbed = new BuildTestbed(testDirectory("mixed"), programOf(await builtCheckout(LAST_RELEASE)));
+    for (const id of ids) testbed.give(id, CURRENT);
+    const cluster = await autoClose(Cluster.start({ size: 3, testbed }));
+    for (const node of cluster.nodes) await new Site(node, undefined).publish("a", String(node.id));
+    expect(await versionAt(cluster.node(1))).toBe(OLDEST_SERVING_VERSION);
+  },
+);
