@@ -70,7 +70,6 @@ export class SimAdministrator {
     } else if (!world.isCalm) {
       if (this.#chance.of(0.03)) this.#cutOffOneBeside(life);
       submit(Array.from({ length: this.#chance.whole(1, 4) }, () => this.#change()));
-      // A deny rule has its own command, because a cluster with an old build rejects it.
       if (this.#denyChance.of(0.5)) submit([this.#denial(rules.denials)]);
       for (const topic of [PASSING, ALWAYS]) this.#publish(life, topic);
       for (const user of UNSTEADY) this.#publishBehindChange(life, user);

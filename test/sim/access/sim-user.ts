@@ -7,7 +7,6 @@
  * loses a permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { LOGIN_SERVICES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import { Handler } from "../checkers/handler.js";
 import { contentTypeOf, identityOf } from "../checkers/ledger.js";
@@ -16,7 +15,7 @@ import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import { mqttFilterOf } from "../profile.js";
 import type { Chance } from "../world/chance.js";
-import { isGuest, simLogin } from "./sim-logins.js";
+import { simLogin } from "./sim-logins.js";
 
 /** Every user may read and write this topic, unless blocked. */
 export const ALWAYS = "keep/a";
@@ -80,9 +79,6 @@ export class SimUser {
   /** Describes what the client is still waiting for, or is `null` if there is nothing. */
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
-    // A cluster with an old build does not support the login service.
-    const isOld = this.#nodes().every(({ broker }) => broker.state.clusterVersion < LOGIN_SERVICES_SINCE);
-    if (isGuest(this.name) && isOld) return null;
     if (!this.#isReady) return "a connection";
     for (const id of this.#incoming.values()) return `PUBREL for ${id}`;
     if (this.#role.qos === 2) return this.#handler.lacks;

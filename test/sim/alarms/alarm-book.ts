@@ -185,8 +185,7 @@ export class AlarmBook {
     this.#last.set(topic, report);
     if (text === "" && message.retain) return;
     // The readings of a backlog have their times as numbers. Any other property marks a late reading.
-    const isLate =
-      message.properties.length > 0 && takenMs === undefined && this.#machine.clusterVersion >= 9;
+    const isLate = message.properties.length > 0 && takenMs === undefined;
     for (const rule of this.rules.values()) {
       if (!filterMatches(rule.settings.filter, topic)) continue;
       if (rule.settings.when !== "") {

@@ -8,6 +8,7 @@ import { EntryKind, type MembershipChange, type NodeId } from "../../../cluster/
 import type { LogStore } from "../../../cluster/log/log-store.js";
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, LATE } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -128,10 +129,14 @@ export class History {
       this.alarms.leaderChanged();
     } else {
       const envelope = decodeEnvelope(data.slice());
-      const { clusterVersion } = this.machine;
+      this.#world.check(
+        this.machine.clusterVersion >= OLDEST_SERVING_VERSION ||
+          envelope.commands.every(({ kind }) => kind === "adopt-behaviour"),
+        () =>
+          `entry ${index} has other commands than the upgrade, at a cluster version that is too old to serve`,
+      );
       const applied = this.machine.apply(envelope, index);
-      if (applied.outcome === "applied")
-        this.room.applied(envelope, this.proposals.of(envelope), clusterVersion);
+      if (applied.outcome === "applied") this.room.applied(envelope, this.proposals.of(envelope));
       if (applied.outcome === "applied")
         this.#book(...this.#transactions.applied(...withoutLate(envelope, applied)), index);
       if (applied.isLate) this.#world.counts["late batches"] += 1;

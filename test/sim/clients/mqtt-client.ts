@@ -4,7 +4,6 @@
  */
 
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
-import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Life } from "../nodes/life.js";
 import type { PacketObserver } from "../traces/receipts.js";
 import type { Chance } from "../world/chance.js";
@@ -22,8 +21,6 @@ export type Level = 4 | 5;
 export class MqttConnection {
   readonly life: Life;
   readonly level: Level;
-  /** Whether the cluster must keep this client's messages in order across reconnections. Old cluster versions do not guarantee that. */
-  readonly isPromised: boolean;
   readonly #socket: SimSocket;
   readonly #parser: Parser;
   readonly #observer: PacketObserver;
@@ -42,7 +39,6 @@ export class MqttConnection {
   ) {
     this.life = life;
     this.level = level;
-    this.isPromised = life.broker.state.clusterVersion >= DEADLINES_SINCE;
     this.#observer = world.receipts.observeConnection();
     this.#parser = parser({ protocolVersion: level });
     this.#parser.on("packet", (packet: Packet) => {

@@ -154,7 +154,7 @@ export class Outbox {
     if (!dup || qos === 1) this.#sentHere.push(id);
     this.#setting.world.tell(this.#name, `publishes ${id}, QoS ${qos} as ${messageId}${dup ? " again" : ""}`);
     const { order, time } = this.#setting.history;
-    order.sends(this.#name, id, connection.isPromised);
+    order.sends(this.#name, id, true);
     if (expirySeconds !== null) time.expires(id, 1_000 * expirySeconds);
     const expiry = expirySeconds === null ? {} : { messageExpiryInterval: expirySeconds };
     connection.send({

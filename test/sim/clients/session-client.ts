@@ -43,7 +43,6 @@ export class SessionClient {
   #restsUntilMs = 0;
   /** The number of CONNECTs sent. */
   #connects = 0;
-  #hasOldConnectAtEdge = false;
   #wills = 0;
   /** The id of the current connection's will. */
   #will: string | null = null;
@@ -121,7 +120,6 @@ export class SessionClient {
     this.#will = this.#nextWill();
     this.#setting.history.order.connects(this.#will, connection);
     this.#connects += 1;
-    this.#hasOldConnectAtEdge ||= !connection.isPromised && !life.isAlone;
     connection.send({
       cmd: "connect",
       clientId: this.name,
@@ -181,8 +179,7 @@ export class SessionClient {
     this.#restsUntilMs = world.nowMs + REST_MS;
     // A pending request may be refused and close the connection before the DISCONNECT is read.
     const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
-    // Under an old cluster version, an earlier CONNECT that was delayed at an edge may take the session over and trigger the will.
-    if (will === null || !life.isAlone || mayBeCutOff || this.#hasOldConnectAtEdge) return;
+    if (will === null || !life.isAlone || mayBeCutOff) return;
     // A stopping node publishes the wills of clients whose DISCONNECT it has not read.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
     world.after(

@@ -32,7 +32,6 @@ export class ConsumerBook implements Moment {
   index = 0;
   timeMs = 0;
   version = 0;
-  setsAside = false;
   withholds = false;
   readonly deletedTopics = new Set<number>();
   readonly deletedNames = new Map<string, number>();
@@ -213,10 +212,7 @@ export class ConsumerBook implements Moment {
       this.version += 1;
       for (const model of this.#live.values()) this.#narrow(model);
     }
-    if (command.kind === "adopt-behaviour") {
-      this.setsAside ||= command.clusterVersion >= 7;
-      this.withholds ||= command.clusterVersion >= 12;
-    }
+    if (command.kind === "adopt-behaviour") this.withholds ||= command.clusterVersion >= 12;
     if (command.kind === "delete-topic")
       for (const model of this.#live.values())
         if (command.topic === `$dead/${model.name}`) model.discardLetters();
@@ -393,9 +389,7 @@ export class ConsumerBook implements Moment {
         ({ untilMs, denied }) => untilMs > this.timeMs && denied.length === 0,
       );
     // A job that is ready must be offered to a waiting worker, unless the leader has yet to read that job from the store.
-    const isRead = this.setsAside
-      ? consumer.wanted + consumer.hungry.size === 0
-      : consumer.backlog === null && consumer.redrive === null;
+    const isRead = consumer.wanted + consumer.hungry.size === 0;
     const ready = isAsked && isRead && !consumer.isUnauthorized ? model.ready() : undefined;
     this.world.check(
       ready === undefined,

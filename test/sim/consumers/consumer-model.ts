@@ -63,8 +63,6 @@ export interface Moment {
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
-  /** Whether the cluster version is 7 or later. From that version on, a job whose lease expired is retried alone, and not in a batch. */
-  readonly setsAside: boolean;
   /** Returns whether the consumer's user may now read the topic. */
   mayRead(model: ConsumerModel, topic: string): boolean;
   readonly deletedTopics: ReadonlySet<number>;
@@ -178,8 +176,7 @@ export class ConsumerModel {
       const expiresAtMs = this.#now.time.downtime.expiriesOf(expiringOf(work)).at(-1)!;
       const hasExpired = expiresAtMs !== 0 && expiresAtMs <= this.#now.timeMs;
       this.#now.world.check(
-        !this.#now.setsAside ||
-          work.stored === work.original ||
+        work.stored === work.original ||
           work.isOptional ||
           hasExpired ||
           isFromDeleted(work.stored, this.#now.deletedNames),
@@ -194,7 +191,7 @@ export class ConsumerModel {
   }
 
   leaderChanged(): void {
-    this.#hasNewLeader ||= this.#now.setsAside && !this.isPushed;
+    this.#hasNewLeader ||= !this.isPushed;
   }
 
   /** Withdraws a dead letter if a worker reports late that its job is done. Returns whether a letter was withdrawn. */
@@ -227,7 +224,7 @@ export class ConsumerModel {
         this.#release(work);
         continue;
       }
-      work.isAlone = this.#now.setsAside;
+      work.isAlone = true;
       if (work.grant!.isInBatch) this.#endLease(work, "waiting");
       else this.#fail(work, "", 0, false);
     }
@@ -249,7 +246,7 @@ export class ConsumerModel {
     const objection = this.#objectionTo(lease, work);
     if (objection !== null) world.fail(`consumer ${this.name} leases ${lease.position} ${objection}`);
     if (work === undefined) return;
-    const isInBatch = hasCompany && this.#now.setsAside && !this.isPushed;
+    const isInBatch = hasCompany && !this.isPushed;
     world.check(
       !isInBatch || !work.isAlone,
       () => `consumer ${this.name} leases ${lease.position} with others, though its lease ran out`,

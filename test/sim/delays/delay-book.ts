@@ -8,11 +8,11 @@
  * A schedule publishes through `recur` commands. The first such command that names a due schedule must publish it,
  * unless the message would already have expired.
  *
- * From cluster version 8, schedules also affect one-off messages. If any schedule exists, a one-off message that is a
+ * Schedules also affect one-off messages. If any schedule exists, a one-off message that is a
  * second late waits for the next `recur` command. That command publishes all late messages, ordered by due time.
  *
  * When the clock is set back by up to three hours, a schedule must not repeat the times that it has already published.
- * Cluster version 9 does this for every schedule based on dates, and version 10 only for those with fixed times of day.
+ * That holds only for schedules with fixed times of day.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -82,7 +82,6 @@ export class DelayBook {
   #willsDueMs: readonly number[] = [];
   #timeMs = 0;
   #offsetMs = 0;
-  #behaviour = 1;
 
   constructor(world: World, time: TimeBook, access: AccessBook, messagesMax: number) {
     this.#world = world;
@@ -145,15 +144,11 @@ export class DelayBook {
     }
   }
 
-  /** Returns the log time at which a delayed publish is due. From cluster version 7, a wrong clock can extend a delay by only about 100 ms. */
+  /** Returns the log time at which a delayed publish is due. A wrong clock can extend a delay by only about 100 ms. */
   #dueMs(key: string, { delayMs, atMs, schedule }: DelayCommand): number {
-    if (this.#behaviour >= 8 && schedule !== undefined && "cron" in schedule)
-      return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
+    if (schedule !== undefined && "cron" in schedule) return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
     const endsMs = this.#time.begins(`the delay of ${key}`, delayMs);
-    return Math.max(
-      endsMs,
-      delayMs > 0 && this.#behaviour >= 7 ? Math.min(atMs, endsMs + 101) : atMs && atMs - this.#offsetMs,
-    );
+    return Math.max(endsMs, delayMs > 0 ? Math.min(atMs, endsMs + 101) : atMs && atMs - this.#offsetMs);
   }
 
   /** Moves the date-based due times after a clock correction. If the clock went back a minute or more, schedules get a new next occurrence. */
@@ -162,7 +157,7 @@ export class DelayBook {
     for (const [key, waiting] of this.#waiting) {
       const { schedule } = waiting.command;
       const everyMs = schedule !== undefined && "everyMs" in schedule ? schedule.everyMs : 0;
-      const catchesUp = this.#behaviour >= 9 && everyMs > 0 && stepMs > 0 && stepMs <= 1_000;
+      const catchesUp = everyMs > 0 && stepMs > 0 && stepMs <= 1_000;
       if (!(catchesUp || this.#isDated(waiting)) || waiting.dueMs === UNTIMED) continue;
       let dueMs = waiting.dueMs - stepMs;
       if (schedule !== undefined && stepMs <= -60_000 && dueMs > this.#timeMs)
@@ -194,7 +189,7 @@ export class DelayBook {
   }
 
   #isLate(dueMs: number): boolean {
-    return this.#behaviour >= 8 && this.#timeMs - dueMs >= 1_000;
+    return this.#timeMs - dueMs >= 1_000;
   }
 
   #takeDue(throughMs: number): string[] {
@@ -230,10 +225,9 @@ export class DelayBook {
   }
 
   #recur({ occurrences, delaysThroughMs = 0 }: RecurCommand): string[] {
-    const isOrdered = this.#behaviour >= 8;
     const owed = occurrences.flatMap((it) => this.#owed(it));
-    if (isOrdered) owed.sort((a, b) => a.lastMs - b.lastMs || a.waiting.number - b.waiting.number);
-    const published = owed.flatMap((it) => [...this.#takeDue(isOrdered ? it.lastMs : 0), ...this.#occur(it)]);
+    owed.sort((a, b) => a.lastMs - b.lastMs || a.waiting.number - b.waiting.number);
+    const published = owed.flatMap((it) => [...this.#takeDue(it.lastMs), ...this.#occur(it)]);
     return [...published, ...this.#takeDue(delaysThroughMs)];
   }
 
@@ -244,8 +238,7 @@ export class DelayBook {
     if (waiting.dueMs === UNTIMED) return [];
     const schedule = waiting.command.schedule!;
     const isFixed = "cron" in schedule && schedule.cron === EVERY_FIXED_SECOND;
-    const skipsRepeats = this.#behaviour >= 10 ? isFixed : this.#behaviour === 9;
-    if (skipsRepeats && schedule.startMs === 0 && this.#isDated(waiting)) {
+    if (isFixed && schedule.startMs === 0 && this.#isDated(waiting)) {
       const dateMs = lastMs + this.#offsetMs;
       if (dateMs <= waiting.lastDateMs && dateMs > waiting.lastDateMs - 3 * 3_600_000) return [];
       this.#waiting.set(key, { ...next, lastDateMs: dateMs });
@@ -272,7 +265,7 @@ export class DelayBook {
     const [key, waiting] = found;
     const isCron = "cron" in schedule;
     const periodMs = isCron ? periodMsOf(schedule.cron) : schedule.everyMs;
-    // Count cron periods from a fixed origin. Before cluster version 8, the first occurrence could be due between two cron times.
+    // Count cron periods from a fixed origin.
     const originMs = isCron ? -this.#offsetMs : dueMs;
     const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));
     world.check(
@@ -293,8 +286,6 @@ export class DelayBook {
   }
 
   #command(command: Command, result: CommandResult): void {
-    if (command.kind === "adopt-behaviour" && result.kind === "done")
-      this.#behaviour = Math.max(this.#behaviour, command.clusterVersion);
     if (command.kind !== "delay" && command.kind !== "cancel-delay") return;
     const world = this.#world;
     const key = `${command.topic} ${command.key}`;
@@ -331,7 +322,7 @@ export class DelayBook {
     else world.check(!isFull, () => `delayed: ${key} is taken beyond the quota`);
     if (same !== undefined) world.counts["schedules registered again"] += 1;
     const { number = 0, occurrences = 0, beganMs = this.#timeMs } = same ?? {};
-    const isDated = this.#behaviour >= 8 && command.delayMs === 0 && command.atMs > 0;
+    const isDated = command.delayMs === 0 && command.atMs > 0;
     this.#waiting.set(key, {
       command,
       isDated,

@@ -1,6 +1,5 @@
 /** Checks that the leader flags its log entries with `lacksCapacity` when all simulated disks are full. Other checkers rely on that flag. */
 
-import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Proposal } from "../order/proposals.js";
 import type { World } from "../world/world.js";
@@ -9,8 +8,6 @@ export class RoomBook {
   readonly #world: World;
   /** For each node, a function that returns when its disk became full, or `null` while the disk has free space. */
   readonly #disks = new Map<string, () => number | null>();
-  /** When an entry was last committed under a cluster version that has no `lacksCapacity` flag. */
-  #olderMs = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -24,14 +21,13 @@ export class RoomBook {
     this.#disks.set(node, fullSinceMs);
   }
 
-  /** Checks that a batch has the flag if every disk has been full since before its proposal. `behaviour` is the cluster version. */
-  applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
+  /** Checks that a batch has the flag if every disk has been full since before its proposal. */
+  applied({ lacksCapacity }: Envelope, { atMs }: Proposal): void {
     const world = this.#world;
-    if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;
     if (lacksCapacity) world.counts["entries without room"] += 1;
     const wereFull = [...this.#disks.values()].every((sinceMs) => (sinceMs() ?? atMs) < atMs);
     world.check(
-      lacksCapacity === true || !wereFull || atMs <= this.#olderMs,
+      lacksCapacity === true || !wereFull,
       () => "room: an entry may publish what is due, though every disk is full",
     );
   }

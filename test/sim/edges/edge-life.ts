@@ -101,7 +101,7 @@ export class EdgeLife implements Life {
     this.presences = core.serving.presences;
     watchEffects(setting, this, core.serving);
     watchEvictions(setting, this, core.serving);
-    setting.history.proposals.watch(core.serving, core.uplink);
+    setting.history.proposals.watch(core.uplink);
     this.#watchFeed();
     this.#mqtt = createSimEdge({
       broker: this.broker,

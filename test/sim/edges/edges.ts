@@ -1,5 +1,4 @@
 /** The edges and workers of a run. A process that ends is replaced under a new name, and a worker ends together with its node. */
-import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Group } from "../nodes/group.js";
 import type { Life } from "../nodes/life.js";
 import type { MemberLife } from "../nodes/member-life.js";
@@ -35,11 +34,10 @@ export class Edges {
     return this.all.filter(({ isServing }) => isServing);
   }
 
-  /** Describes how the state's list of edges differs from the running edges, or is `null`. A cluster with an old build has no edges. */
+  /** Describes how the state's list of edges differs from the running edges, or is `null`. */
   get difference(): string | null {
     const { world, history } = this.#setting;
-    const { machine, edges } = history;
-    if (machine.clusterVersion < EDGES_SINCE) return null;
+    const { edges } = history;
     for (const name of edges.admitted.keys())
       if (!this.all.some(({ id }) => id === name)) return `the state does not forget ${name}, which is dead`;
     for (const { id, isServing, isFed, incarnation, scope, link } of this.all) {

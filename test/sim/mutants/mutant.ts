@@ -79,7 +79,7 @@ export const SHARE_MEMBERS: Conditions = { profile: { ...PUBLISHERS, publishers:
 export const FEW_PACKET_IDS: Conditions = {
   profile: { publishers: 1, subscribers: 0, clients: 4, packetIds: 31 },
 };
-/** In these runs, users gain and lose permissions. A short `topicEmptyMs` also speeds up the switch to a cluster version that has users. */
+/** In these runs, users gain and lose permissions. A short `topicEmptyMs` also speeds up the switch to the newest cluster version. */
 export const USERS: Conditions = {
   profile: { ...PUBLISHERS, publishers: 1, hasUsers: true, topicEmptyMs: 20 },
 };

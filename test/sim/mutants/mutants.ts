@@ -558,7 +558,7 @@ const UPKEEP: readonly Mutant[] = [
       "return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));",
       "return this.limit;",
     ),
-    shows: /knows behaviour 1, the group works by \d/,
+    shows: /knows behaviour 11, the group works by \d/,
   },
   {
     name: "upkeep: a topic ends though something was published since the leader looked",

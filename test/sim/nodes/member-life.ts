@@ -94,7 +94,7 @@ export class MemberLife implements Life {
     this.#watchEntries();
     this.removals = new RemovalObserver(host.setting, this, serving.clock);
     if (profile.hasEdges) this.#watchGaps();
-    host.setting.history.proposals.watch(serving, this.raft);
+    host.setting.history.proposals.watch(this.raft);
     watchEffects(host.setting, this, serving);
     watchEvictions(host.setting, this, serving);
     this.#mqtt = createSimEdge({

@@ -3,7 +3,10 @@
 import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../../src/replica/cluster-control.js";
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { inspect } from "../checkers/inspect.js";
 import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "../disks/file-stores.js";
@@ -19,9 +22,6 @@ import { SimClock } from "../world/sim-clock.js";
 import { Crashed } from "../world/world.js";
 import { MemberLife } from "./member-life.js";
 import type { Arrival, Host, Setting } from "./setting.js";
-
-/** The cluster versions of releases 1.0.0 to 1.3.0. */
-const RELEASED_CLUSTER_VERSIONS = [8, 9, 10, 11];
 
 /** The error codes with which a node reports corrupt data. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;
@@ -91,16 +91,9 @@ export class SimNode {
     this.#builds = this.#chance.stream("builds");
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
-    const { hasOldBuilds, hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
-    // Users, consumers, delays, presence and edges all need a cluster version above 1.
-    const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
-    const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
+    const { hasOldBuilds } = options.setting.profile;
     const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
-    this.#behaviour = isNew
-      ? NEWEST_CLUSTER_VERSION
-      : isFirst
-        ? FIRST_CLUSTER_VERSION
-        : this.#builds.stream("release").pick(RELEASED_CLUSTER_VERSIONS);
+    this.#behaviour = isNew ? NEWEST_CLUSTER_VERSION : OLDEST_SERVING_VERSION;
     if (options.arrival === "founds") this.#behaviour = options.setting.profile.firstBuild ?? this.#behaviour;
   }
 

@@ -60,7 +60,7 @@ export class OrderBook {
   }
 
   connects(will: string, connection: MqttConnection): void {
-    if (connection.isPromised) this.#connections.set(will, connection);
+    this.#connections.set(will, connection);
   }
 
   /** Checks a session takeover. The CONNECT that wins must not have arrived much earlier than the CONNECT that it replaces. */
@@ -77,12 +77,12 @@ export class OrderBook {
     );
   }
 
-  applied(envelope: Envelope, { results, effects }: Applied, { atMs, isPromised }: Proposal): void {
+  applied(envelope: Envelope, { results, effects }: Applied, { atMs }: Proposal): void {
     for (const effect of effects)
       if (effect.kind === "append") for (const message of effect.messages) this.#stored(message);
     this.#latestMs = Math.max(this.#latestMs, atMs);
     const lateMs = Math.round(this.#latestMs - atMs);
-    if (!isPromised || lateMs <= this.#patienceMs + CLEARLY_FROZEN_MS) return;
+    if (lateMs <= this.#patienceMs + CLEARLY_FROZEN_MS) return;
     for (const [at, { kind }] of envelope.commands.entries()) {
       this.#world.check(
         !WRITES.has(kind) || results[at]?.kind === "failed",

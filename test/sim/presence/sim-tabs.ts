@@ -5,7 +5,6 @@
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
-import { PRESENCE_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
@@ -45,10 +44,9 @@ export class SimTabs {
     return Math.max(...GRACES) * this.#setting.profile.whimMs;
   }
 
-  /** Describes how the online topics differ from the open tabs, or is `null`. A cluster with an old build does not support presence. */
+  /** Describes how the online topics differ from the open tabs, or is `null`. */
   get difference(): string | null {
-    const { machine, presences, book } = this.#setting.history;
-    if (machine.clusterVersion < PRESENCE_SINCE) return null;
+    const { presences, book } = this.#setting.history;
     for (const { name, user, topic } of this.#open.keys()) {
       if (user !== "" && !book.access.permitsAt(book.access.version, user, "write", topic))
         return `${name} outlives the right of ${user}`;

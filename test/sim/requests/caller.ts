@@ -6,7 +6,6 @@
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
 import type { RequestOutcome } from "../../../src/services/requests/requests.js";
-import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import { identityOf } from "../checkers/ledger.js";
@@ -69,11 +68,9 @@ export class Caller {
   }
 
   #live(): void {
-    const { world, profile, history } = this.#setting;
+    const { world, profile } = this.#setting;
     const chance = this.#chance;
     world.after(chance.around(2 * profile.whimMs), () => {
-      // A cluster with an old build does not support requests.
-      this.#isServed ||= this.isCalm && history.machine.clusterVersion < REQUESTS_SINCE;
       if (this.#isServed || chance.of(0.03)) this.#responder.leave();
       if (this.#isServed) return;
       this.#number += 1;

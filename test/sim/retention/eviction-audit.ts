@@ -99,7 +99,6 @@ export class EvictionAudit {
 
   /** Returns the jobs' topics that are idle, unprotected and written for the shortest span beyond doubt, oldest first. */
   #clearlyIdle({ machine, nowMs, leaving, cursors }: Moment) {
-    if (machine.clusterVersion < 2) return [];
     const quiet = [...machine.topics.all()].filter(({ id, name, writtenAtMs, newestPosition }) => {
       if (!JOB.test(name) || leaving.has(id)) return false;
       const { messages, spanMs, lastMs } = this.#factsOf(id, machine);

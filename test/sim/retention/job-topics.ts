@@ -37,8 +37,7 @@ export function startJobTopics({ world, profile, ledger }: Setting, door: () => 
       receipt: null,
     };
     const life = door();
-    // Cluster version 1 does not record that a topic was created explicitly.
-    if (protection === "created" && life?.replica.machine.clusterVersion !== 1)
+    if (protection === "created")
       life?.submit({ kind: "create-topic", topic, retention: {}, ifMissing: false }, () => undefined);
     life?.submit(command, (result) => {
       if (result.kind === "published") ledger.acknowledged([id], result);

@@ -4,7 +4,6 @@
  * calculations.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
-import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.js";
 import type { WritableFormats } from "../../../src/store/writable-formats.js";
@@ -125,9 +124,7 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
-      backlogsCountQos0:
-        profile.disks !== null ||
-        (profile.files !== null && replica.machine.clusterVersion < COMPRESSION_SINCE),
+      backlogsCountQos0: profile.disks !== null,
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,

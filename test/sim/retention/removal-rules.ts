@@ -59,7 +59,7 @@ export interface Round {
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
-  /** Whether QoS 0 messages count towards backlogs. File stores can drop them only under a cluster version that supports compression. */
+  /** Whether QoS 0 messages count towards backlogs. */
   readonly backlogsCountQos0: boolean;
   /** Every cursor that sessions, shared subscriptions and consumers may have held during the round. */
   readonly cursors: Cursor[];

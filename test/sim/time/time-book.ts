@@ -44,12 +44,10 @@ export class TimeBook {
   #wasMajorityRight = true;
   /** The log time of the current batch, or 0 before the first. */
   #timeMs = 0;
-  #lagMs = 0;
-  #behaviour = 1;
   /** The date minus log time, as set by the latest clock correction. */
   offsetMs = 0;
   #steadySinceMs = 0;
-  #proposal: Proposal = { atMs: 0, isPromised: false };
+  #proposal: Proposal = { atMs: 0 };
 
   constructor(world: World, calendar: CalendarView, voters: () => ReadonlySet<string>) {
     this.calendar = calendar;
@@ -89,7 +87,7 @@ export class TimeBook {
 
   /** Records a duration that begins with the current batch, and returns its end in log time. */
   begins(what: string, ms: number): number {
-    const dueMs = this.#timeMs + this.#stretched(ms);
+    const dueMs = this.#timeMs + ms;
     this.#watch({ what: `${what} (${ms} ms)`, dueMs, endsMs: this.#proposal.atMs + ms });
     return dueMs;
   }
@@ -100,7 +98,6 @@ export class TimeBook {
     const timeMs = Math.max(this.#timeMs, envelope.timeMs);
     if (timeMs - this.#timeMs >= DOWNTIME_MS) this.#steadySinceMs = timeMs;
     this.#timeMs = timeMs;
-    this.#lagMs = this.#behaviour >= 9 ? 0 : (envelope.lagMs ?? this.#lagMs);
     this.#proposal = proposal;
     for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]);
     for (const atMs of [this.#steadySinceMs, timeMs]) {
@@ -125,8 +122,6 @@ export class TimeBook {
   #command(command: Command, result: CommandResult | undefined): void {
     if (result?.kind !== "done") return;
     if (command.kind === "correct-dates") this.#corrected(command.offsetMs);
-    if (command.kind === "adopt-behaviour")
-      this.#behaviour = Math.max(this.#behaviour, command.clusterVersion);
     const shorten = this.downtime.applied(command, result);
     if (shorten !== null) for (const it of this.#running) it.dueMs = shorten(it.beganMs, it.dueMs);
   }
@@ -137,13 +132,8 @@ export class TimeBook {
     this.#world.counts["corrections of the dates"] += 1;
   }
 
-  /** Returns the longest that a timer of `ms` may last. Before cluster version 9, lagging log time could add 5% plus a second. */
-  #stretched(ms: number): number {
-    return ms <= 0 ? ms : ms + Math.min(this.#lagMs, Math.ceil(0.05 * ms) + 1_000);
-  }
-
   #watch(duration: Omit<Duration, "beganMs">): void {
-    if (this.#proposal.isPromised) this.#running.push({ ...duration, beganMs: this.#timeMs });
+    this.#running.push({ ...duration, beganMs: this.#timeMs });
   }
 
   #ends({ what, endsMs }: Duration): void {
