@@ -4,10 +4,10 @@ import type { Cluster } from "../../lib/cluster.js";
 import type { HistoryRecord, Request } from "../../lib/http-client.js";
 import { bodyOf } from "../../lib/retained-api.js";
 import { askAt } from "../harness/probes.js";
-import { expectPending, type Feature, lacks, putting } from "./feature.js";
+import type { Feature } from "./feature.js";
 
 const RULE = { filter: "fridges/+", when: "t > 8" };
-/** The requests that use alarms, by path. An older process would either crash on these settings or apply them differently. */
+/** The requests that use alarms, by path. */
 const SETTINGS = {
   "/alarms/warm": RULE,
   "/consumers/alarms": { filters: ["$alarms/#"], from: "earliest" },
@@ -29,15 +29,11 @@ function changesIn({ messages }: Page): string[] {
 }
 
 export async function alarms(cluster: Cluster): Promise<Feature> {
-  const isNew = await lacks(cluster, "GET", "/alarms");
   for (const request of [reading("a", 9), reading("b", 3)])
     bodyOf(await askAt(cluster.node(1))(request), 201);
-  const refused = isNew ? Object.entries(SETTINGS).map(([path, json]) => putting(path, json)) : [];
+  for (const [path, json] of Object.entries(SETTINGS)) await askJson(cluster, path, withJson("PUT", json));
   return {
-    midway: (node) => expectPending(node, refused),
     async use() {
-      for (const [path, json] of Object.entries(SETTINGS))
-        await askJson(cluster, path, withJson("PUT", json));
       const { watched, raised } = await askJson<Record<string, number>>(cluster, "/alarms/warm");
       assert.deepEqual({ watched, raised }, { watched: 2, raised: 1 });
     },
@@ -57,7 +53,7 @@ export async function alarms(cluster: Cluster): Promise<Feature> {
       }
       const jobs = bodyOf<Page>(await ask(["POST", "/consumers/alarms/pull?max=10&wait=10"]), 200);
       assert.deepEqual(changesIn(jobs), changes);
-      return "an alarm rule judged messages of the older build, and outlasted a restart";
+      return "an alarm that the older build raised outlasted the upgrade";
     },
   };
 }

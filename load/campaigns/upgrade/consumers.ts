@@ -1,8 +1,4 @@
-/**
- * Tests consumers and delayed messages during an upgrade. If the older build supports them, they must work throughout.
- * Otherwise they must be refused while the older build runs. Afterwards they must work, also with messages from before
- * the upgrade.
- */
+/** Tests that consumers and delayed messages work throughout an upgrade, also with messages from before it. */
 
 import { strict as assert } from "node:assert";
 import { recordsOf } from "../../lib/ask-cluster.js";
@@ -13,9 +9,9 @@ import { type HistoryRecord, HttpConnection, type Request } from "../../lib/http
 import { bodyOf } from "../../lib/retained-api.js";
 import { until, untilEqual } from "../harness/campaign.js";
 import { readStore } from "../harness/inspect.js";
-import { askAt, delayedOf, withMqtt } from "../harness/probes.js";
+import { askAt, delayedOf } from "../harness/probes.js";
 import { TOPICS } from "./crowd.js";
-import { expectPending, type Feature, lacks, putting } from "./feature.js";
+import { type Feature, putting } from "./feature.js";
 
 const CONSUMER = "archive";
 const DELAYED_TOPIC = "later";
@@ -27,25 +23,11 @@ function delaying(payload: string): Request {
   return ["POST", `/topic/messages?topic=${DELAYED_TOPIC}&delay=${DELAY_SECONDS}`, payload];
 }
 
-/** The reason string with which a delayed publish is refused. */
-function mqttRefusal(node: ClusterNode): Promise<string | undefined> {
-  return withMqtt(node, async (client) => {
-    let reason: string | undefined;
-    client.on("packetreceive", (packet) => {
-      if (packet.cmd === "puback" && (packet.reasonCode ?? 0) >= 0x80)
-        reason = packet.properties?.reasonString;
-    });
-    await client.publishAsync(`$delayed/1/${DELAYED_TOPIC}`, "refused", { qos: 1 }).catch(() => undefined);
-    return reason;
-  });
-}
-
 async function storedIds({ http }: ClusterNode): Promise<string[]> {
   return [...(await readStore(http, TOPICS)).values()].flat().map(({ id }) => id);
 }
 
 export async function consumersAndDelays(cluster: Cluster): Promise<Feature> {
-  const isNew = await lacks(cluster, "GET", "/consumers");
   const storedByOld = (await storedIds(await cluster.leader())).length;
   assert(storedByOld > 0, "the older build has stored nothing");
   /** The due time of each delayed message. A message's payload is its index in this list. */
@@ -70,13 +52,9 @@ export async function consumersAndDelays(cluster: Cluster): Promise<Feature> {
     await work(node, Math.ceil(storedByOld / 2));
     dueMs.push(bodyOf<{ due: number }>(await ask(delaying(String(dueMs.length))), 201).due);
   };
-  if (!isNew) await useAt(await cluster.leader());
+  await useAt(await cluster.leader());
   return {
-    async midway(node) {
-      if (!isNew) return useAt(node);
-      await expectPending(node, [PUT_CONSUMER, delaying("refused")]);
-      assert.match(String(await mqttRefusal(node)), /upgrade/);
-    },
+    midway: useAt,
     use: async () => useAt(await cluster.follower()),
     async check() {
       const node = await cluster.follower();

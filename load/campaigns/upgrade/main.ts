@@ -5,14 +5,13 @@
  *
  *   npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]
  */
-import { runCommand } from "../../lib/commands.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
 import { builtCheckout, LAST_RELEASE, programOf } from "../../lib/releases.js";
 import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
 import { inDirectory } from "../harness/campaign.js";
-import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
+import { ORDERS, type RoundReport, runRound } from "./round.js";
 
 const { log } = console;
 
@@ -28,17 +27,9 @@ async function main(): Promise<number> {
   log(`rolling upgrade, ${rounds} x ${orders.join(", ")}, --seed ${seed}`);
   const to = builtFile("jangada.js");
   const from = programOf(await builtCheckout(given.text("old", LAST_RELEASE)));
-  const knowsEdges = (await runCommand(process.execPath, from, "serve", "--help")).includes("--edge-of");
-  const canRollBack = !(await runCommand(process.execPath, from, "--version")).startsWith("0.");
-  const possible = orders.filter((order) =>
-    order === "rollback" ? canRollBack : knowsEdges || !hasEdges(order),
-  );
-  if (!canRollBack) log("the older build is from before 1.0.0, so the rollback is left out");
-  if (!knowsEdges) log("the older build has no edges, so the orders with edges are left out");
-  if (possible.length === 0) return 1;
   const reports: (readonly [string, RoundReport])[] = [];
   for (let round = 1; round <= rounds; round++) {
-    for (const order of possible) {
+    for (const order of orders) {
       log(`round ${round}, ${order}`);
       // Give each round its own generator, so that a round can be repeated with the same seed regardless of the other rounds.
       const random = seededRandom(seed + round);

@@ -15,7 +15,7 @@ const PATCHES = 12;
 
 let floods = 0;
 
-/** Sends the patches, and checks that every process has exactly the acknowledged fields. It does nothing if the cluster does not support patches. */
+/** Sends the patches, and checks that every process has exactly the acknowledged fields. */
 export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
   const all = [...nodes, ...edges];
   floods += 1;
@@ -25,8 +25,6 @@ export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
       http,
       ...patching(topic, JSON.stringify({ text: "x".repeat(DOCUMENT_BYTES) })),
     );
-    // A release without patches may respond with 405, because it supports the same path for reading.
-    if (first.status === 404 || first.status === 405 || first.body.includes('"upgrade_pending"')) return;
     assert.equal(first.status, 200, first.body);
   }
   const taken = await Promise.all(

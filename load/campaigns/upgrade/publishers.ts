@@ -1,7 +1,4 @@
-/**
- * Checks the publishers of the load's messages, including its wills and retained values. A message has none
- * while a process from before 1.2.0 runs, and the right one otherwise, on every member and edge.
- */
+/** Checks the publishers of the load's messages, including its wills and retained values, on every member and edge. */
 
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";
@@ -46,54 +43,26 @@ async function recordsAt(node: ClusterNode): Promise<HistoryRecord[]> {
   return [...records, ...messages];
 }
 
-/** Returns whether a node has recorded the publisher of the markers, as it does from release 1.2.0. */
-async function recordsPublishers(node: ClusterNode): Promise<boolean> {
-  const connection = new HttpConnection(node.http);
-  const markers: HistoryRecord[] = [];
-  const start = { after: null, query: "&publisher=true" };
-  try {
-    await readHistory(connection, MARKER_TOPIC, (record) => markers.push(record), start);
-  } finally {
-    connection.close();
-  }
-  return markers.some(({ publisher }) => Boolean(publisher));
-}
-
 export async function publishers(cluster: Cluster): Promise<Feature> {
-  const everyNode = [...cluster.nodes, ...cluster.edges];
-  const leader = await cluster.leader();
-  /** The positions of the last message that was stored before the upgrade, and of the first after it. */
-  let oldThrough = await mark(leader);
-  const wasRecording = await recordsPublishers(leader);
-  let newFrom = Number.POSITIVE_INFINITY;
+  /** The position of the last message that was stored before the upgrade. */
+  let oldThrough = await mark(await cluster.leader());
   return {
     async midway(node) {
       oldThrough = await mark(node);
     },
-    async use() {
-      // A node has applied the upgrade once it acknowledges a publish. Its second publish follows all that it
-      // had accepted until then.
-      for (const node of [...everyNode, ...everyNode]) newFrom = await mark(node);
-    },
     async check() {
       const counts = { old: 0, new: 0 };
-      for (const node of everyNode) {
+      for (const node of [...cluster.nodes, ...cluster.edges]) {
         const records = await recordsAt(node);
         for (const record of records) {
-          const position = positionOf(record);
-          const mayLack = position < newFrom && record.publisher === null;
-          const lacks = !wasRecording && (position <= oldThrough || mayLack);
-          const expected = lacks ? null : publisherOf(record);
           const told = `node ${node.id} has the publisher ${JSON.stringify(record.publisher)} for ${record.id} in ${record.topic}`;
-          assert.deepEqual(record.publisher, expected, told);
+          assert.deepEqual(record.publisher, publisherOf(record), told);
         }
         counts.old = records.filter((record) => positionOf(record) <= oldThrough).length;
-        counts.new = records.filter((record) => positionOf(record) >= newFrom).length;
+        counts.new = records.length - counts.old;
         assert(counts.old > 0 && counts.new > 0, `node ${node.id} lacks old or new messages`);
       }
-      if (wasRecording)
-        return `${counts.old} messages from before the upgrade and ${counts.new} later ones have the right publisher`;
-      return `${counts.old} messages from before the upgrade have no publisher, and ${counts.new} later ones have the right one`;
+      return `${counts.old} messages from before the upgrade and ${counts.new} later ones have the right publisher`;
     },
   };
 }

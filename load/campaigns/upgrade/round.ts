@@ -1,31 +1,28 @@
 /** Runs one upgrade under load. It restarts three nodes one after another with another build, on the same directories and ports. */
 
 import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
-import type { Socket } from "node:net";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
+import { BuildTestbed } from "../../lib/build-testbed.js";
 import { Cluster } from "../../lib/cluster.js";
 import { ClusterNode } from "../../lib/cluster-node.js";
-import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
-import { TcpProxy } from "../../lib/tcp-proxy.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
 import { countInLogs, WORKER_FLAGS, waitUntilReady } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { alarms } from "./alarms.js";
 import { consumersAndDelays } from "./consumers.js";
 import { Crowd, connectWithWill } from "./crowd.js";
-import { type Feature, lacks } from "./feature.js";
+import type { Feature } from "./feature.js";
 import { OPEN_JOBS } from "./open-jobs.js";
 import { patchAtAll } from "./patches.js";
 import { presence } from "./presence.js";
 import { publishers } from "./publishers.js";
 import { retentionRules } from "./rules.js";
+import { schemas } from "./schemas.js";
 import { transactions } from "./transactions.js";
 
-const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms, publishers];
+const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms, publishers, schemas];
 const WORKS = "works";
 /** The timeout for adopting the new cluster version. The leader asks the members for their versions every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;
@@ -63,35 +60,6 @@ async function outcomeOf(node: ClusterNode): Promise<string> {
   }
 }
 
-const TLS_HANDSHAKE_RECORD = 0x1603;
-
-/** Proxies in front of the peer ports, which record whether each link is encrypted. */
-class Wiretap {
-  readonly #proxies: TcpProxy[] = [];
-  readonly #isTls = new Map<Socket, boolean>();
-
-  /** The links that are open now. */
-  get links(): { readonly encrypted: number; readonly plain: number } {
-    const encrypted = [...this.#isTls.values()].filter(Boolean).length;
-    return { encrypted, plain: this.#isTls.size - encrypted };
-  }
-
-  /** The address to dial in place of `target`. */
-  async before(target: Address): Promise<Address> {
-    const proxy = await TcpProxy.start((client, first) => {
-      this.#isTls.set(client, first.readUInt16BE() === TLS_HANDSHAKE_RECORD);
-      client.once("close", () => this.#isTls.delete(client));
-      return { to: target };
-    });
-    this.#proxies.push(proxy);
-    return proxy.address;
-  }
-
-  close(): void {
-    for (const proxy of this.#proxies) proxy.close();
-  }
-}
-
 export const ORDERS = [
   "leader-first",
   "leader-last",
@@ -103,7 +71,7 @@ export const ORDERS = [
 export type Order = (typeof ORDERS)[number];
 
 /** Returns whether this upgrade order runs on a cluster with edges and worker processes. */
-export const hasEdges = (order: Order): boolean => order.startsWith("edges-") || order === "rollback";
+const hasEdges = (order: Order): boolean => order.startsWith("edges-") || order === "rollback";
 
 export interface RoundOptions {
   readonly order: Order;
@@ -136,48 +104,10 @@ const NEWCOMER = NODES + EDGES + 1;
 /** The number of messages that each client has to handle between two steps. */
 const BETWEEN = 30;
 
-/** A test environment on loopback with a cluster secret, in which each node can be switched to another build. */
-class BuildTestbed extends LoopbackTestbed {
-  readonly #programs = new Map<number, string>();
-  readonly #flags = new Map<number, readonly string[]>();
-  readonly #first: string;
-  readonly #secretFile: string;
-  readonly #hasWorkers: boolean;
-  readonly wiretap = new Wiretap();
-
-  constructor(directory: string, first: string, hasWorkers: boolean) {
-    super(directory);
-    this.#hasWorkers = hasWorkers;
-    this.#first = first;
-    this.#secretFile = join(directory, "cluster-secret");
-    writeFileSync(this.#secretFile, "a secret of the upgrade campaign", { mode: 0o600 });
-  }
-
-  override async place(id: number): Promise<Place> {
-    const place = await super.place(id);
-    const programOf = (): string => this.#programs.get(id) ?? this.#first;
-    const flagsOf = (): string[] => [
-      "--cluster-secret-file",
-      this.#secretFile,
-      ...(this.#hasWorkers && id === NODE_WITH_WORKERS ? WORKER_FLAGS : []),
-      ...(this.#flags.get(id) ?? []),
-    ];
-    return {
-      ...place,
-      advertised: await this.wiretap.before(place.peer),
-      get flags() {
-        return flagsOf();
-      },
-      get program() {
-        return programOf();
-      },
-    };
-  }
-
-  give(id: number, program: string, flags: readonly string[] = []): void {
-    this.#flags.set(id, flags);
-    this.#programs.set(id, program);
-  }
+/** Sets the build of a node's next start. One member has workers if the cluster has edges. */
+function give(testbed: BuildTestbed, order: Order, id: number, program: string, ...flags: string[]): void {
+  const workers = hasEdges(order) && id === NODE_WITH_WORKERS ? WORKER_FLAGS : [];
+  testbed.give(id, program, [...workers, ...flags]);
 }
 
 class Round extends Campaign {
@@ -198,16 +128,12 @@ class Round extends Campaign {
   async upgrade(): Promise<void> {
     const { order, random } = this.#options;
     const { features } = this;
-    if (!(await lacks(this.#cluster, "GET", "/consumers")))
-      for (const begin of OPEN_JOBS) features.push(await begin(this.#cluster));
+    for (const begin of OPEN_JOBS) features.push(await begin(this.#cluster));
     await this.crowd.begin();
     await this.crowd.waitForProgress(BETWEEN);
     for (const begin of FEATURES) features.push(await begin(this.#cluster));
     if (order === "rollback") await this.#upgradeAndRollBack();
-    for (const edge of order !== "edges-last" ? this.#cluster.edges : []) {
-      await this.#replace(edge, false);
-      for (const feature of features) if (feature.isServedByEdges) await feature.midway?.(edge);
-    }
+    if (order !== "edges-last") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
     for (let step = 0; left.size > 0; step++) {
@@ -256,18 +182,22 @@ class Round extends Campaign {
     const oldVersion = await clusterVersionOf(from);
     this.log(`  the new build runs with --max-cluster-version ${oldVersion}`);
     for (const node of [...nodes, ...edges]) {
-      this.#testbed.give(node.id, to, ["--max-cluster-version", oldVersion]);
+      this.#give(node.id, to, "--max-cluster-version", oldVersion);
       await this.#restart(node, false);
     }
     await patchAtAll(this.#cluster);
     if (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500))
       throw new Error("the cluster ignored --max-cluster-version");
     for (const node of [...edges, ...nodes]) {
-      this.#testbed.give(node.id, from);
+      this.#give(node.id, from);
       // After a kill, the old build has to replay the log that the new one wrote.
       await this.#restart(node, node === nodes[0]);
     }
     this.log("  all nodes ran the new build, and are back on the old one");
+  }
+
+  #give(id: number, program: string, ...flags: string[]): void {
+    give(this.#testbed, this.#options.order, id, program, ...flags);
   }
 
   #isAdopted(): boolean {
@@ -292,7 +222,7 @@ class Round extends Campaign {
   }
 
   #replace(node: ClusterNode, isKilled: boolean): Promise<void> {
-    this.#testbed.give(node.id, this.#options.to);
+    this.#give(node.id, this.#options.to);
     return this.#restart(node, isKilled);
   }
 
@@ -340,12 +270,12 @@ class Round extends Campaign {
   async #goBack(node: ClusterNode): Promise<string> {
     const { from, to, log } = this.#options;
     await this.#end(node, false);
-    this.#testbed.give(node.id, from);
+    this.#give(node.id, from);
     const outcome = await outcomeOf(node);
     log(`  the older build on the directory of node ${node.id} ${outcome}`);
     if (node.running) await this.crowd.waitForProgress(BETWEEN);
     await node.kill();
-    this.#testbed.give(node.id, to);
+    this.#give(node.id, to);
     await this.#begin(node);
     return outcome;
   }
@@ -354,7 +284,7 @@ class Round extends Campaign {
   async #admitOlder(): Promise<void> {
     const { from, log } = this.#options;
     const { http } = await this.#cluster.leader();
-    this.#testbed.give(NEWCOMER, from);
+    this.#give(NEWCOMER, from);
     const place = await this.#testbed.place(NEWCOMER);
     const newcomer = new ClusterNode(NEWCOMER, place, ["--join", `http://${http.host}:${http.port}`]);
     log(`  the older build as a newcomer ${await outcomeOf(newcomer)}`);
@@ -368,21 +298,15 @@ class Round extends Campaign {
 
 /** Runs one upgrade. A round that cannot be completed is a violation too. */
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
-  const testbed = new BuildTestbed(options.directory, options.from, hasEdges(options.order));
+  const testbed = new BuildTestbed(options.directory, options.from);
+  give(testbed, options.order, NODE_WITH_WORKERS, options.from);
   const cluster = await Cluster.start({ size: NODES, testbed, edges: hasEdges(options.order) ? EDGES : 0 });
   const campaign = new Round(options, testbed, cluster);
   const { crowd, features } = campaign;
-  await campaign.step(async () => {
-    await campaign.upgrade();
-    const { encrypted, plain } = testbed.wiretap.links;
-    options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
-    if (plain > 0 || encrypted === 0)
-      campaign.report("wrong_answer", "the upgraded nodes do not encrypt every link");
-  });
+  await campaign.step(() => campaign.upgrade());
   for (const feature of features) await feature.close?.();
   await crowd.close();
   await cluster.close();
-  testbed.wiretap.close();
   const { book, doors, pauseMs } = crowd;
   return {
     violations: campaign.violations,

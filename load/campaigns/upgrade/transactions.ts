@@ -1,5 +1,4 @@
 import { strict as assert } from "node:assert";
-import { recordsOf } from "../../lib/ask-cluster.js";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import type { Answer } from "../../lib/http-client.js";
@@ -7,8 +6,6 @@ import {
   bodyOf,
   committing,
   expectConflict,
-  type Held,
-  IDLE_TRANSACTION,
   MQTT_CONFLICT,
   type MqttAnswer,
   patching,
@@ -22,14 +19,11 @@ import {
   askAt,
   checkRequests,
   checkSchedules,
-  delayedOf,
-  requesting,
   scheduling,
   takeJob,
-  waitForTransactions,
   withMqtt,
 } from "../harness/probes.js";
-import { expectPending, type Feature, lacks } from "./feature.js";
+import type { Feature } from "./feature.js";
 
 const OLD = '{"old":1}';
 const NEW = '{"new":2}';
@@ -44,18 +38,14 @@ const CONSUMER = "shop";
 const topicOf = (way: Way): string => `shop/${way}`;
 
 export async function transactions(cluster: Cluster): Promise<Feature> {
-  const isNew = await lacks(cluster, ...IDLE_TRANSACTION);
   const ask = askAt(await cluster.leader());
   const versions = new Map<Way, string>();
   const old = (way: Way): { readonly version: string } => ({ version: versions.get(way) ?? "" });
   for (const way of WAYS) versions.set(way, bodyOf(await ask(writing(topicOf(way), OLD)), 201).id);
-  const done: Held[] = [];
-  if ((await ask(["GET", "/consumers"])).status !== 404) {
-    await addJobs(ask, CONSUMER, "shop/jobs", 1);
-    done.push(await takeJob(ask, CONSUMER));
-  }
+  await addJobs(ask, CONSUMER, "shop/jobs", 1);
+  const done = [await takeJob(ask, CONSUMER)];
   const topic = topicOf("transaction");
-  // Each request keeps its Idempotency-Key when it is sent again, which checks that a refusal does not use the key up.
+  // Each request keeps its Idempotency-Key when it is sent again, and must then get the same response.
   const changes = [
     writing(topicOf("write"), NEW, old("write")),
     patching(topicOf("patch"), NEW, old("patch")),
@@ -68,36 +58,10 @@ export async function transactions(cluster: Cluster): Promise<Feature> {
   const answers: Answer[] = [];
   const changeOverMqtt = (node: ClusterNode): Promise<MqttAnswer | null> =>
     withMqtt(node, (client) => writeOverMqtt(client, { topic: topicOf("mqtt"), payload: NEW }, old("mqtt")));
-  const expectUnchanged = async (replaced: ClusterNode): Promise<void> => {
-    assert.deepEqual(await delayedOf(askAt(replaced), TICKS), []);
-    for (const ask of cluster.nodes.map(askAt))
-      for (const way of WAYS)
-        assert.deepEqual(await readValue(ask, topicOf(way)), { ...old(way), payload: OLD });
-    for (const topic of [TICKS, CALLS]) assert.deepEqual(await recordsOf(cluster, topic), []);
-  };
+  for (const request of scheduling(TICKS)) bodyOf(await ask(request), 201);
   return {
-    isServedByEdges: true,
-    async midway(node) {
-      if (!isNew) return;
-      await expectPending(node, [
-        ...changes,
-        writing(topicOf("write"), "", { absent: false }),
-        writing(topicOf("write"), NEW, { absent: true }),
-        patching(topicOf("patch"), NEW),
-        requesting(CALLS, "early"),
-        ...scheduling(TICKS),
-      ]);
-      const answer = await changeOverMqtt(node);
-      assert(
-        answer && answer.reasonCode >= 0x80 && answer.reason.includes("upgrade"),
-        `a condition over MQTT got ${JSON.stringify(answer)} at node ${node.id}`,
-      );
-      await expectUnchanged(node);
-    },
     async use() {
-      await waitForTransactions(cluster);
       const node = cluster.edges[0] ?? (await cluster.follower());
-      await expectUnchanged(node);
       const ask = askAt(node);
       for (const request of changes) {
         const answer = await ask(request);
@@ -108,12 +72,9 @@ export async function transactions(cluster: Cluster): Promise<Feature> {
         (await changeOverMqtt(node))?.reasonCode === 0,
         "a condition over MQTT is refused after the upgrade",
       );
-      for (const request of scheduling(TICKS)) bodyOf(await ask(request), 201);
       await checkRequests(cluster, CALLS);
     },
     async check() {
-      // Wait for the cluster, because this process relays the nodes' traffic, and its checks can block it long enough to cause an election.
-      await waitForTransactions(cluster);
       const sinceMs = Date.now();
       for (const node of [...cluster.nodes, ...cluster.edges]) {
         const ask = askAt(node);

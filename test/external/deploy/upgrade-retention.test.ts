@@ -22,7 +22,7 @@ const MANUAL = readText("docs/operations/upgrades.md").split("### Rolling back f
 const current = builtFile("jangada.js");
 let old: string;
 beforeAll(async () => {
-  old = programOf(await builtCheckout(process.env["CHECKOUT_OF_1_3_0"] ?? "1.3.0"));
+  old = programOf(await builtCheckout("1.3.0"));
 }, 600_000);
 
 /** Runs the nodes of one test, which share a clock. */

@@ -24,7 +24,7 @@ const CURRENT = [builtFile("jangada.js")];
 const AT_OLD_VERSION = [...CURRENT, "--max-cluster-version", "11"];
 let old: string[];
 beforeAll(async () => {
-  old = [programOf(await builtCheckout(process.env["CHECKOUT_OF_1_3_0"] ?? "1.3.0"))];
+  old = [programOf(await builtCheckout("1.3.0"))];
 }, 600_000);
 
 /** Starts every node with 1.3.0, until it is given another command. */
