@@ -95,7 +95,7 @@ it("the site has every page that llms.txt lists or that a released version refer
   expect(listed).toContain("/docs/reference/routes.md");
   const named = [
     "access adding-a-command backup configuration embedding errors fastify frameworks imported-readings install",
-    "kubernetes logins monitoring operations recovery retention upgrades upgrades-before-1.0",
+    "kubernetes logins monitoring operations recovery retention upgrades",
   ]
     .join(" ")
     .split(" ")
