@@ -4,14 +4,12 @@
  */
 
 import { ByteWriter } from "../base/codec/byte-writer.js";
-import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
+import { writeActor } from "../state-machine/access/codec.js";
 import type { CommandActor } from "../state-machine/command.js";
 
 export interface EncodedActor {
   readonly actor: CommandActor;
   readonly bytes: Uint8Array;
-  /** The lowest cluster version at which every node can decode the bytes. */
-  readonly since: number;
 }
 
 export function isAnonymous({ identity }: CommandActor): boolean {
@@ -21,5 +19,5 @@ export function isAnonymous({ identity }: CommandActor): boolean {
 export function encodeActor(actor: CommandActor): EncodedActor {
   const writer = new ByteWriter(0);
   writeActor(writer, actor);
-  return { actor, bytes: writer.take(), since: sinceOfActor(actor) };
+  return { actor, bytes: writer.take() };
 }

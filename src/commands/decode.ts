@@ -6,14 +6,10 @@
 import { ByteReader } from "../base/codec/byte-reader.js";
 import { FatalError } from "../base/errors.js";
 import { readActor } from "../state-machine/access/codec.js";
-import {
-  ADMISSION_SINCE,
-  DEADLINES_SINCE,
-  PUBLISHERS_SINCE,
-  SCHEMAS_SINCE,
-} from "../state-machine/cluster-version.js";
+import { NEWEST_CLUSTER_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
 import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/replay-rules.js";
 import { readViolation } from "../state-machine/schemas/codec.js";
 import type { Violation } from "../state-machine/schemas/commands.js";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
@@ -25,14 +21,6 @@ import * as format from "./format.js";
  * more commands than could fit in its bytes.
  */
 const COMMAND_BYTES_MIN = 1;
-
-/** The format versions that introduced the header's flags. */
-const SINCE = {
-  admission: format.envelopeVersionOf(ADMISSION_SINCE),
-  deadlines: format.envelopeVersionOf(DEADLINES_SINCE),
-  publishers: format.envelopeVersionOf(PUBLISHERS_SINCE),
-  schemas: format.envelopeVersionOf(SCHEMAS_SINCE),
-} as const;
 
 const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));
 
@@ -46,23 +34,23 @@ let lastAnonymous: EncodedActor | null = null;
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const reader = new ByteReader(bytes, "invalid_command");
   const version = reader.byte();
-  if (version > format.NEWEST_VERSION) {
+  if (version > NEWEST_CLUSTER_VERSION) {
     throw new FatalError(
       "command_version",
-      `the log holds commands of version ${version}, this node reads up to ${format.NEWEST_VERSION}: start a newer release`,
+      `the log holds commands of version ${version}, this node reads up to ${NEWEST_CLUSTER_VERSION}: start a newer release`,
     );
   }
   const allFlags = reader.byte();
-  const lacksCapacity = version >= SINCE.admission && (allFlags & format.LACKS_CAPACITY) !== 0;
-  const recordsPublishers = version >= SINCE.publishers && (allFlags & format.RECORDS_PUBLISHERS) !== 0;
-  const hasRevision = version >= SINCE.schemas && (allFlags & format.HAS_SCHEMA_REVISION) !== 0;
+  const lacksCapacity = version >= ADMISSION_SINCE && (allFlags & format.LACKS_CAPACITY) !== 0;
+  const recordsPublishers = version >= PUBLISHERS_SINCE && (allFlags & format.RECORDS_PUBLISHERS) !== 0;
+  const hasRevision = version >= SCHEMAS_SINCE && (allFlags & format.HAS_SCHEMA_REVISION) !== 0;
   const flags =
     allFlags &
     ~(hasRevision ? format.HAS_SCHEMA_REVISION : 0) &
     ~(lacksCapacity ? format.LACKS_CAPACITY : 0) &
     ~(recordsPublishers ? format.RECORDS_PUBLISHERS : 0);
   const hasDeadline =
-    version >= SINCE.deadlines &&
+    version >= DEADLINES_SINCE &&
     (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
   if (version === 0 || (flags !== 0 && !hasDeadline)) throw reader.malformed("not an envelope");
   const count = reader.uint32();

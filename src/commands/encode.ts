@@ -6,15 +6,10 @@
 
 import { ByteWriter } from "../base/codec/byte-writer.js";
 import { FatalError } from "../base/errors.js";
-import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
-import {
-  DEADLINES_SINCE,
-  FIRST_CLUSTER_VERSION,
-  PUBLISHERS_SINCE,
-  SCHEMAS_SINCE,
-} from "../state-machine/cluster-version.js";
+import { sinceOfIdentity, writeActor } from "../state-machine/access/codec.js";
+import { OLDEST_SERVING_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
-import { PUBLISH_RULES, rulesOf } from "../state-machine/features.js";
+import { PUBLISH_RULES, rulesOf, sinceOfCommand } from "../state-machine/features.js";
 import { writeViolation } from "../state-machine/schemas/codec.js";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
 import * as format from "./format.js";
@@ -33,7 +28,7 @@ export class EnvelopeEncoder {
    * The lowest cluster version that supports every command in the current batch. The batch is written in that
    * version's format, so that older nodes can read it.
    */
-  #clusterVersion = FIRST_CLUSTER_VERSION;
+  #clusterVersion = OLDEST_SERVING_VERSION;
   readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
     lastTopic: null,
     hasDeadline: false,
@@ -63,7 +58,7 @@ export class EnvelopeEncoder {
    * Starts encoding a new batch of commands for the Raft log, discarding any unfinished one. `origin` is the
    * id of the proposing node, in at most 128 characters. `incarnation` is a number that increases whenever
    * that node restarts. The state machine rejects the commands if they reach the log after `deadline`.
-   * `recordsPublishers` requires cluster version 10, and a `schemaRevision` above 0 requires version 12.
+   * A `schemaRevision` above 0 requires cluster version 12.
    */
   begin(
     origin: string,
@@ -79,21 +74,17 @@ export class EnvelopeEncoder {
     this.#soFar.lastTopic = null;
     this.#lastActor = null;
     writer.skip(format.HEADER_BYTES);
-    this.#clusterVersion = FIRST_CLUSTER_VERSION;
+    this.#clusterVersion = OLDEST_SERVING_VERSION;
     let flags = 0;
     writer.uint64At(format.INCARNATION_AT, incarnation);
     this.#soFar.hasDeadline = deadline !== undefined;
     if (deadline !== undefined) {
-      this.#clusterVersion = DEADLINES_SINCE;
       writer.skip(format.DEADLINE_BYTES);
       flags = format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0);
       writer.uint64At(format.DEADLINE_AT, deadline.atMs);
       writer.uint64At(format.LAG_AT, 0);
     }
-    if (recordsPublishers) {
-      this.#clusterVersion = PUBLISHERS_SINCE;
-      flags |= format.RECORDS_PUBLISHERS;
-    }
+    if (recordsPublishers) flags |= format.RECORDS_PUBLISHERS;
     writer.text(origin);
     if (schemaRevision > 0) {
       this.#clusterVersion = SCHEMAS_SINCE;
@@ -139,7 +130,7 @@ export class EnvelopeEncoder {
   finish(sequence: number, timeMs: number): Uint8Array {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const writer = this.#writer;
-    writer.byteAt(0, format.envelopeVersionOf(this.#clusterVersion));
+    writer.byteAt(0, this.#clusterVersion);
     writer.uint32At(format.COUNT_AT, this.#count);
     writer.uint64At(format.SEQUENCE_AT, sequence);
     writer.uint64At(format.TIME_AT, timeMs);
@@ -149,10 +140,10 @@ export class EnvelopeEncoder {
   }
 
   #encode(command: Command): void {
-    const { codec, since } = rulesOf(command);
+    const { codec } = rulesOf(command);
     for (const byte of codec.code) this.#writer.byte(byte);
     codec.write(this.#writer, command, this.#soFar);
-    this.#clusterVersion = Math.max(this.#clusterVersion, since(command));
+    this.#clusterVersion = Math.max(this.#clusterVersion, sinceOfCommand(command));
   }
 
   /**
@@ -160,10 +151,9 @@ export class EnvelopeEncoder {
    * commands go through.
    */
   #encodePublish(command: PublishCommand): void {
-    const { codec, since } = PUBLISH_RULES;
+    const { codec } = PUBLISH_RULES;
     this.#writer.byte(codec.code[0]);
     codec.write(this.#writer, command, this.#soFar);
-    this.#clusterVersion = Math.max(this.#clusterVersion, since(command));
     this.#soFar.lastTopic = command.topic;
   }
 
@@ -175,10 +165,9 @@ export class EnvelopeEncoder {
       if (this.#anonymous === null || !isSame(this.#anonymous.actor, actor))
         this.#anonymous = encodeActor(actor);
       this.#writer.encoded(this.#anonymous.bytes);
-      this.#clusterVersion = Math.max(this.#clusterVersion, this.#anonymous.since);
     } else {
       writeActor(this.#writer, actor);
-      this.#clusterVersion = Math.max(this.#clusterVersion, sinceOfActor(actor));
+      this.#clusterVersion = Math.max(this.#clusterVersion, sinceOfIdentity(actor.identity));
     }
   }
 }

@@ -24,22 +24,10 @@
  * bits. A new feature takes the next free multiple of 8 as its code, and a second byte tells its commands
  * apart. Zero is never a valid code.
  *
- * Each format version only extends the previous one, so one decoder reads them all. The encoder uses the
- * format of the lowest cluster version that supports the batch's contents, so that older nodes can read it.
+ * Each format version only extends the previous one, so one decoder reads them all. Since version 6, a
+ * format version equals the cluster version that introduced it. The encoder writes `OLDEST_SERVING_VERSION`, unless
+ * the batch's contents need a newer one.
  */
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
-
-/**
- * Returns the version of the log entry format that a cluster version uses. Cluster versions 1 to 4 use
- * formats 2 to 5, because format 1 predates cluster versions. Cluster version 5 kept format 5, and since then
- * the two numbers are equal.
- */
-export function envelopeVersionOf(clusterVersion: number): number {
-  return clusterVersion < 5 ? clusterVersion + 1 : clusterVersion;
-}
-
-/** The newest version of the log entry format that this release can decode. */
-export const NEWEST_VERSION = envelopeVersionOf(NEWEST_CLUSTER_VERSION);
 
 export const FLAGS_AT = 1;
 export const COUNT_AT = 2;
@@ -63,8 +51,8 @@ export const OUTLIVED_LEADER = 0x04;
  */
 export const LACKS_CAPACITY = 0x08;
 /**
- * A flag that says that the messages which the entry stores get a publisher. Every node sets it from cluster
- * version 10, and a leader that runs with `--no-record-publishers` clears it.
+ * A flag that says that the messages which the entry stores get a publisher. Every node sets it,
+ * and a leader that runs with `--no-record-publishers` clears it.
  */
 export const RECORDS_PUBLISHERS = 0x10;
 /** A flag that says that the revision of the schemas follows the origin. */

@@ -17,12 +17,10 @@
 import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { MAJORITY_TIME_SINCE } from "../state-machine/cluster-version.js";
 import { UNDO_JUMP_RATIO } from "../state-machine/stream/calendar.js";
 import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.js";
 
 interface AppliedState extends LogTime {
-  readonly clusterVersion: number;
   readonly delays: { readonly nextNumber: number };
 }
 
@@ -39,11 +37,6 @@ export interface LogClockOptions {
    */
   readonly applied: () => AppliedState;
   readonly isReadyLeader: () => boolean;
-  /**
-   * Returns whether the cluster version is new enough for the `correct-dates` command. The leader proposes
-   * that command when the date and time in the replicated state no longer match the voters' wall clocks.
-   */
-  readonly hasCalendar: () => boolean;
   /**
    * Returns how far the cluster's wall-clock time was recently set back, or 0. After a change from 12:00 to
    * 11:00, it returns one hour until it is 12:00 again.
@@ -323,11 +316,10 @@ export class LogClock implements Clock {
    * Returns a command that corrects the cluster's date and time, if that is too far outside the range that
    * the voters' wall clocks report (`earliestMs` to `latestMs`). `ageMs` is how old their readings may be.
    *
-   * Returns `null` if no correction is needed, this node is not the leader, or the cluster version is too old
-   * for the command.
+   * Returns `null` if no correction is needed, or if this node is not the leader.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
-    if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;
+    if (!this.#options.isReadyLeader()) return null;
     const dateMs = this.nowMs() + this.#offsetMs;
     const isBehind = earliestMs - dateMs > (this.#lagMs > 0 ? PRECISION_MS : SLACK_MS);
     // Do not move the cluster's date back to before 2025. Voters that report such a date have wall clocks
@@ -343,10 +335,10 @@ export class LogClock implements Clock {
    * Checks whether a correction of the cluster's date shows that the last outage was longer than measured.
    * For example, if NTP sets the wall clocks forward by 10 minutes soon after a reboot, they had measured 10
    * minutes too little downtime. Returns a command that makes timeouts from before the outage expire that
-   * much sooner. Returns `null` if no downtime was missed, or before cluster version 9.
+   * much sooner. Returns `null` if no downtime was missed.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
-    if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;
+    if (this.#stop === null) return null;
     const { stoppedMs, nextDelay, resumedMs } = this.#stop;
     const lengthMs = offsetMs - this.#stop.offsetMs;
     const counts = lengthMs >= MISSED_DOWNTIME.msMin && this.#timeMs - resumedMs <= MISSED_DOWNTIME.withinMs;

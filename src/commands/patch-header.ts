@@ -3,7 +3,7 @@
  * the Raft log. They rewrite only its header, without decoding the commands.
  */
 import type { LogTime } from "../../common/log-time.js";
-import { ADMISSION_SINCE } from "../state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.js";
 import * as format from "./format.js";
 
 /**
@@ -29,11 +29,11 @@ export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime):
 /**
  * Returns a copy of an encoded log entry, flagged to say that disk space is short. Applying an entry normally
  * also publishes the delayed messages that have become due. The leader sets this flag to postpone them.
- * Requires cluster version 8.
  */
 export function markLacksCapacity(payload: Uint8Array): Uint8Array {
   const copy = new Uint8Array(payload);
-  copy[0] = Math.max(payload[0] ?? 0, format.envelopeVersionOf(ADMISSION_SINCE));
+  // A member of release 1.3.0 forwards some batches in a format that is too old to have this flag.
+  copy[0] = Math.max(payload[0] ?? 0, OLDEST_SERVING_VERSION);
   copy[format.FLAGS_AT] = (payload[format.FLAGS_AT] ?? 0) | format.LACKS_CAPACITY;
   return copy;
 }

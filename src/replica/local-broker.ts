@@ -8,7 +8,6 @@ import type { Identity } from "../base/access/model.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
 import { replicableIdentity } from "../state-machine/access/codec.js";
-import { DISCONNECT_REASONS_SINCE, REVOCATIONS_SINCE } from "../state-machine/cluster-version.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
@@ -178,10 +177,9 @@ export class LocalBroker implements NodeBroker {
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
     const { timeMs: seenMs, clusterVersion } = this.#options.replica.machine;
     const { identity } = command;
-    const open =
-      identity?.token || identity?.certificates
-        ? { ...command, identity: replicableIdentity(identity, clusterVersion) }
-        : command;
+    const open = identity?.certificates
+      ? { ...command, identity: replicableIdentity(identity, clusterVersion) }
+      : command;
     const timed = open.arrivedMs === undefined ? open : { ...open, seenMs };
     if (!this.state.presences.announcesClients) return timed;
     return this.#withTopicIfCapacity(
@@ -195,7 +193,7 @@ export class LocalBroker implements NodeBroker {
    */
   #isOwnerUnreachable(clientId: string): boolean {
     const owner = this.state.sessions.byClientId(clientId)?.owner;
-    if (!owner || this.state.clusterVersion < DISCONNECT_REASONS_SINCE) return false;
+    if (!owner) return false;
     return this.#options.liveness.unreachableMembers?.().includes(nodeOfProcess(owner.node)) === true;
   }
 
@@ -234,7 +232,7 @@ export class LocalBroker implements NodeBroker {
 }
 
 export function withActor(machine: Machine, command: Command, client: Identity | undefined): Command {
-  if (client === undefined || machine.clusterVersion < REVOCATIONS_SINCE) return command;
+  if (client === undefined) return command;
   const identity = replicableIdentity(client, machine.clusterVersion);
   const { revision } = machine.access;
   if (command.kind !== "publish") return { ...command, actor: { revision, identity } };

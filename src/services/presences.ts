@@ -171,9 +171,7 @@ export class PresenceService {
     if (request === undefined) {
       const kind = this.#withoutGrace.has(hold) ? "end-presence" : "release-presence";
       broker.submit({ kind, hold }, (result) => {
-        // Retry marking the client as gone, except after `upgrade_pending`. That error means that the cluster
-        // version does not support presence yet, so the client was never marked as present.
-        if (result.kind === "failed" && result.code !== "upgrade_pending") this.#retry(hold, RETRY_MS);
+        if (result.kind === "failed") this.#retry(hold, RETRY_MS);
         else this.#withoutGrace.delete(hold);
       });
       return;
@@ -205,7 +203,7 @@ export class PresenceService {
         { code, topic },
         "a presence was refused; the node tries again for as long as the client is connected",
       );
-      this.#retry(hold, code === "upgrade_pending" ? RETRY_MS : REFUSED_RETRY_MS);
+      this.#retry(hold, REFUSED_RETRY_MS);
     }
     return code;
   }

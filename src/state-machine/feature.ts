@@ -74,10 +74,7 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
    * Creates an observer of the writes that a process rejects for lack of disk space. The state machine never
    * sees those, so the observer must `submit` a command for any change of the state.
    */
-  observeRefusals?(
-    view: () => Queries & { readonly clusterVersion: number },
-    submit: (command: Command) => void,
-  ): RefusalObserver;
+  observeRefusals?(view: () => Queries, submit: (command: Command) => void): RefusalObserver;
 }
 
 /** See `Feature.observeRefusals`, and replica/admission/full-signal.ts, which calls it. */
@@ -97,9 +94,10 @@ export interface CommandRules<Kind> {
   /**
    * Returns the lowest cluster version that supports the command with these fields. It determines the format
    * version of the batch. Nodes reject the command until the cluster has adopted that version, because an
-   * older member could not decode it.
+   * older member could not decode it. Only a command that `OLDEST_SERVING_VERSION` fully supports may omit it,
+   * which test/unit/state-machine/features.test.ts checks.
    */
-  readonly since: (command: Kind) => number;
+  readonly since?: (command: Kind) => number;
   readonly codec: CommandCodec<Kind>;
   /**
    * Returns whether a client may run the command. It is called if permissions changed while the command was

@@ -3,6 +3,7 @@
 import type { StateSize } from "../base/limits/limits.js";
 import { ACCESS } from "./access/rules/feature.js";
 import { ALARMS } from "./alarms/rules/feature.js";
+import { OLDEST_SERVING_VERSION } from "./cluster-version.js";
 import type { Command } from "./command.js";
 import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
@@ -94,6 +95,11 @@ export const COMMAND_RULES: readonly CommandRules<Command>[] = Object.values(BY_
  */
 export function rulesOf({ kind }: Command): CommandRules<Command> {
   return BY_KIND[kind];
+}
+
+/** Returns the lowest cluster version at which a node may propose a command. See `CommandRules.since`. */
+export function sinceOfCommand(command: Command): number {
+  return rulesOf(command).since?.(command) ?? OLDEST_SERVING_VERSION;
 }
 
 /**

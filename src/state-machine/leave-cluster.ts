@@ -6,7 +6,7 @@
  * after a crash, so Will Delay and Session Expiry Intervals count from that startup.
  */
 
-import { DEADLINES_SINCE } from "./cluster-version.js";
+import { DEADLINES_SINCE } from "./replay-rules.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";
 import { retireTag } from "./stream/rules/stream-commands.js";

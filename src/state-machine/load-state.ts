@@ -102,7 +102,7 @@ class StateLoader implements Loading {
     if (meta.nextPosition === 0) throw corruptStateError("positions begin at 1");
     state.clusterVersion = meta.clusterVersion;
     state.timeMs = meta.timeMs;
-    state.lagMs = meta.lagMs ?? 0;
+    state.lagMs = meta.lagMs;
     state.nextPosition = meta.nextPosition;
     state.nextSource = meta.nextSource;
     state.streamTag = meta.streamTag;

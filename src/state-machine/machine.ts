@@ -5,16 +5,22 @@
  */
 
 import { invariantError } from "../../common/errors.js";
-import type { Identity } from "../base/access/model.js";
 import type { GivenMemory, StateSize } from "../base/limits/limits.js";
-import { replicableIdentity, sinceOfIdentity } from "./access/codec.js";
 import { ActiveFeatures } from "./active-features.js";
 import { applyCommand } from "./apply-command.js";
-import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE, PUBLISHERS_SINCE } from "./cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "./cluster-version.js";
 import type { Command, Envelope, PublishCommand } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
-import { FEATURES, HOOKS, MESSAGE_HOOKS, needsOf, PUBLISH_RULES, type Queries, rulesOf } from "./features.js";
+import {
+  FEATURES,
+  HOOKS,
+  MESSAGE_HOOKS,
+  needsOf,
+  type Queries,
+  rulesOf,
+  sinceOfCommand,
+} from "./features.js";
 import { RecordSetHash } from "./hash.js";
 import type { Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
@@ -23,6 +29,7 @@ import type { Needs } from "./needs.js";
 import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type RecordChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
+import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE, PUBLISHERS_SINCE } from "./replay-rules.js";
 import { type MachineOptions, State } from "./state.js";
 import { checkRetentionBudgets } from "./topics/rules/capacity.js";
 
@@ -132,19 +139,10 @@ export class Machine {
     return this.#active.size;
   }
 
-  /**
-   * Returns whether the cluster version is high enough for this command. The sender's `identity` matters too,
-   * because older versions do not support clients that have their own grants, from a login service or a token.
-   */
-  supports(command: Command, identity: Identity | null | undefined = command.actor?.identity): boolean {
-    const { clusterVersion } = this.#state;
-    if (
-      identity?.grants !== undefined &&
-      clusterVersion < sinceOfIdentity(replicableIdentity(identity, clusterVersion))
-    )
-      return false;
-    const since = command.kind === "publish" ? PUBLISH_RULES.since(command) : rulesOf(command).since(command);
-    return clusterVersion >= since;
+  /** Returns whether the cluster version is high enough for this command. */
+  supports(command: Command): boolean {
+    const since = command.kind === "publish" ? OLDEST_SERVING_VERSION : sinceOfCommand(command);
+    return this.#state.clusterVersion >= since;
   }
 
   needsOf(command: Command): Needs {

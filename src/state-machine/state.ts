@@ -5,7 +5,7 @@ import { ACTIVE_TOPIC_BYTES, limits } from "../base/limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
 import { RevocationRecords } from "./access/revocation-records.js";
 import { Alarms } from "./alarms/alarms.js";
-import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./cluster-version.js";
+import { FIRST_CLUSTER_VERSION } from "./cluster-version.js";
 import { SLEW } from "./command.js";
 import { Consumers } from "./consumers/consumers.js";
 import { DelayedPublishes } from "./delays/delays.js";
@@ -14,6 +14,7 @@ import { Holdings, type MemoryParts } from "./holdings.js";
 import type { HookLists, MessageHooks } from "./hooks.js";
 import { PresenceTable } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
+import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./replay-rules.js";
 import { RetentionRules } from "./retention/retention-rules.js";
 import { Schemas } from "./schemas/schemas.js";
 import { DiscardedSessions } from "./sessions/discarded-sessions.js";
@@ -99,7 +100,7 @@ export class State {
   readonly recordingStart = new RecordingStart();
   readonly alarms: Alarms = new Alarms(this);
   /** The cluster version currently in effect, which only increases. See cluster-version.ts. */
-  clusterVersion = 1;
+  clusterVersion = FIRST_CLUSTER_VERSION;
   /**
    * The current time on the cluster's replicated clock, taken from the timestamps of the applied log entries.
    * It never moves backwards.

@@ -4,7 +4,6 @@
  */
 import type { Pace } from "../../common/disk.js";
 import { JangadaError } from "../base/errors.js";
-import type { WritableFormats } from "./writable-formats.js";
 
 /**
  * The topic id of damaged messages whose topic no index records. Real ids count up from 1, and have 32 bits
@@ -64,8 +63,6 @@ export type BlockSource = (query: BlockQuery) => Promise<BlockPage>;
 export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
-  /** Decides whether a lost segment may be rebuilt in compressed form. */
-  readonly formats: WritableFormats;
   readonly freeSpaceBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];

@@ -2,7 +2,6 @@
 
 import type { RetentionRule } from "../state-machine/command.js";
 import type { StoreMark } from "./message-store.js";
-import type { WritableFormats } from "./writable-formats.js";
 
 /**
  * The kinds of subscriber for which messages are kept beyond retention. Sessions, which here include
@@ -154,11 +153,6 @@ export interface RetentionLimits {
    */
   readonly heldBytesMax?: number;
   /**
-   * The file formats that the store may write. The store remembers them until retention next runs, because
-   * compaction and repairs also record removed messages.
-   */
-  readonly formats: WritableFormats;
-  /**
    * Chooses which unread messages to drop when subscribers' backlogs exceed their disk limit, for example
    * those of the user with the most unread data. By default, the oldest go first. Called after
    * `RetentionPolicy.holds`.
@@ -243,7 +237,8 @@ export interface RewritePolicy {
    * (`SnapshotFiles.hold`) or reopen the store.
    */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
-  readonly formats: WritableFormats;
+  /** Tests set this to false if their payloads would compress to almost nothing. It defaults to true. */
+  readonly mayCompress?: boolean;
   /** Returns false to cancel the compression in progress. */
   readonly isWanted?: () => boolean;
   /**

@@ -5,7 +5,7 @@ import {
   type Identity,
   NO_LIMITS,
 } from "../../src/base/access/model.js";
-import { ACCESS_SINCE } from "../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";
@@ -86,7 +86,7 @@ export function closedMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [
     { kind: "genesis", streamTag: "k3x9" },
-    { kind: "adopt-behaviour", clusterVersion: ACCESS_SINCE },
+    { kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION },
     ...SETUP,
   ];
   const { results } = machine.apply({ origin: "1", incarnation: 1, sequence: 1, timeMs: 1_000, commands }, 1);

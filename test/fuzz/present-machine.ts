@@ -1,6 +1,6 @@
 /** Seed inputs for the fuzzer: a state machine that tracks which clients and users are online, and commands that change it. */
 
-import { PRESENCE_SINCE } from "../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";
@@ -57,7 +57,7 @@ export function presentMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [
     { kind: "genesis", streamTag: "k3x9" },
-    { kind: "adopt-behaviour", clusterVersion: PRESENCE_SINCE },
+    { kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION },
     { kind: "node-up", mqtt: "" },
     ...SETUP,
   ];

@@ -86,8 +86,6 @@ export class ModelBroker extends ArrayBroker {
       incarnation: () => 1,
       propose: (payload) => cluster.propose(payload),
       isLeader: () => true,
-      hasDeadlines: () => true,
-      recordsPublishers: () => true,
       ...admissionOf(() => this.machine),
       clock,
       publishSeconds: { observe: () => undefined },

@@ -12,7 +12,7 @@ import type { SessionListener } from "../../src/replica/broker.js";
 import { SessionEvents } from "../../src/replica/client-events.js";
 import { withActor } from "../../src/replica/local-broker.js";
 import { Submitter } from "../../src/replica/submitting/submitter.js";
-import { NEWEST_CLUSTER_VERSION, PUBLISHERS_SINCE } from "../../src/state-machine/cluster-version.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
 import type { Command, PublishCommand } from "../../src/state-machine/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
@@ -43,7 +43,6 @@ export class FakeBroker extends ArrayBroker {
       incarnation: () => 1,
       propose: (payload) => this.#propose(payload),
       isLeader: () => true,
-      recordsPublishers: () => this.machine.clusterVersion >= PUBLISHERS_SINCE,
       ...admissionOf(() => this.machine, { unavailability: () => this.refusal }),
       clock: { ...clock, nowMs: () => this.timeMs },
       publishSeconds: { observe: () => undefined },

@@ -330,7 +330,7 @@ export const CATALOGUE = {
   }),
   "version-held": (directory, healthyMs) => {
     // A node reads this array at each start, so the repair can remove the flag by emptying the array.
-    const flags = ["--max-cluster-version", "9"];
+    const flags = ["--max-cluster-version", "11"];
     const inject: Inject<Testbed> = async ({ all }) => ({
       groups: [{ at: all, kinds: ["cluster_version_held"], failures: 1 }],
       async repair() {

@@ -3,18 +3,15 @@
  * never include a URL or a secret.
  */
 import { randomBytes } from "node:crypto";
-import { invalid, JangadaError } from "../../base/errors.js";
+import { invalid } from "../../base/errors.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
 import {
   type BridgeSettings,
-  findVersion7Setting,
   type Mapping,
   notificationTopicOf,
-  readBridge,
   VERSION_7_DEFAULTS,
 } from "../../services/consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.js";
-import { isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { MASK } from "../webhook/destination.js";
 import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
 import { checkedAuthorities, checkedPair } from "./pem.js";
@@ -49,8 +46,6 @@ const UNSET: Fields = {
   keepAliveSeconds: 30,
   ...LATER_FIELDS,
 };
-
-const LATER_SETTINGS_SINCE = 7;
 
 /**
  * The maximum number of removed topic filters that an MQTT bridge remembers. Its persistent session on the
@@ -147,20 +142,6 @@ function checkNotifications(bridge: BridgeSettings): void {
       ? "the client id cannot be one level of the default topic; name a topic, such as health/site-7"
       : "it must be a topic without + and #, and not under $, such as health/site-7",
   );
-}
-
-/**
- * Throws `upgrade_pending` if a bridge uses a setting that the current cluster version does not support. A
- * member on an older release could become the leader, and would run the bridge without that setting.
- */
-export function assertClusterSupportsBridge(clusterVersion: number, destination: string): void {
-  if (clusterVersion >= LATER_SETTINGS_SINCE) return;
-  const setting = isBridgeDestination(destination) ? findVersion7Setting(readBridge(destination)) : undefined;
-  if (setting !== undefined)
-    throw new JangadaError(
-      "upgrade_pending",
-      `${setting}: a node of an older release would ignore it; upgrade all nodes first, or leave it out`,
-    );
 }
 
 /**

@@ -2,7 +2,6 @@
 import { limits } from "../../base/limits/limits.js";
 import type { StateQueries } from "../../replica/broker.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
-import { DISCONNECT_REASONS_SINCE } from "../../state-machine/cluster-version.js";
 import type { CloseSessionCommand } from "../../state-machine/command.js";
 import { DISCONNECTED, type DisconnectReason } from "../connection-log.js";
 import type { Connection } from "./connection.js";
@@ -25,12 +24,11 @@ function recorded(reasonString: string): string {
 
 /** Returns the fields of a `close-session` command that `$clients/` publishes, if it is on. */
 export function announcedReasons(
-  { presences, clusterVersion }: StateQueries,
+  { presences }: StateQueries,
   { code, clientReason }: DisconnectReason,
 ): Pick<CloseSessionCommand, "reason" | "clientReason"> {
   if (!presences.announcesClients) return {};
-  if (clientReason === undefined || clusterVersion < DISCONNECT_REASONS_SINCE) return { reason: code };
-  return { reason: code, clientReason };
+  return clientReason === undefined ? { reason: code } : { reason: code, clientReason };
 }
 
 /**

@@ -11,7 +11,6 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { givenBounds } from "../../base/runtime/given-memory.js";
 import type { PresenceRequest } from "../../services/presences.js";
 import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
-import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/cluster-version.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Draft, OpenSessionCommand } from "../../state-machine/sessions/commands.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
@@ -249,12 +248,9 @@ export class Handshake implements PacketHandler {
       cleanStart,
       expirySeconds,
       will,
+      arrivedMs,
     };
-    const { clusterVersion } = context.broker.state;
-    // Include the client's identity only from cluster version 4 on, which introduced users. Before that, only
-    // the local administrator can log in, so there are no users to tell apart.
-    if (identity.by !== "open" && clusterVersion >= ACCESS_SINCE) command.identity = identity;
-    if (clusterVersion >= DEADLINES_SINCE) command.arrivedMs = arrivedMs;
+    if (identity.by !== "open") command.identity = identity;
     context.broker.submit(command, (result) => {
       this.#isOpening = false;
       context.clients.unreserve();

@@ -22,8 +22,8 @@ const QUEUE_QUOTA_USED: Failed = Object.freeze({
  * Rejects a command that the current cluster version does not support, because an older member could not
  * decode it.
  */
-export function checkClusterVersion({ command, identity }: Candidate, { machine }: Resources): Failed | null {
-  return machine().supports(command, identity) ? null : { kind: "failed", code: "upgrade_pending" };
+export function checkClusterVersion({ command }: Candidate, { machine }: Resources): Failed | null {
+  return machine().supports(command) ? null : { kind: "failed", code: "upgrade_pending" };
 }
 
 /**

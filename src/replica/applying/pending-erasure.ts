@@ -5,9 +5,9 @@
  */
 import { limits } from "../../base/limits/limits.js";
 import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import { ERASED_LETTERS_SINCE } from "../../state-machine/cluster-version.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { TopicRef } from "../../state-machine/message.js";
+import { ERASED_LETTERS_SINCE } from "../../state-machine/replay-rules.js";
 import type { DeletedNames } from "../../store/erased-dead-letters.js";
 
 export interface StoredPendingErasure {

@@ -6,7 +6,6 @@ import { isCommand, type RaftEntry } from "../../../cluster/base/types.js";
 import type { LogStore, SyncTiming } from "../../../cluster/log/log-store.js";
 import { asError } from "../../../common/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { DEFERRED_SYNC_SINCE } from "../../state-machine/cluster-version.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { areDeferrable } from "./deferrable.js";
 
@@ -14,8 +13,6 @@ import { areDeferrable } from "./deferrable.js";
 const SYNC_DELAY_MS = 4_750;
 
 export interface SyncPolicyOptions {
-  /** The highest cluster version that `--max-cluster-version` allows. */
-  readonly clusterVersionMax: number;
   readonly log: Pick<LogStore, "deferred">;
   readonly clock: Pick<Clock, "after">;
   readonly machine: () => Machine;
@@ -60,16 +57,14 @@ export class SyncPolicy {
   };
 
   #choose(entries: readonly RaftEntry[]): SyncTiming {
-    const { log, clusterVersionMax, isOnlyMember, isStarting, hasEdges } = this.#options;
+    const { log, isOnlyMember, isStarting, hasEdges } = this.#options;
     const durability = log.deferred?.durability ?? "fsync";
     if (durability === "fsync") return "now";
     // Raft does not allow a member to forget entries that it has acknowledged to its peers, so only a single
-    // node can recover from that. The recovery also needs a command that release 1.0.0 cannot read.
-    if (!isOnlyMember() || clusterVersionMax < DEFERRED_SYNC_SINCE)
-      return durability === "os" ? "never" : "now";
+    // node can recover from that.
+    if (!isOnlyMember()) return durability === "os" ? "never" : "now";
     const machine = this.#options.machine();
-    if (isStarting() || machine.clusterVersion < DEFERRED_SYNC_SINCE || !entries.every(hasCommands))
-      return "now";
+    if (isStarting() || !entries.every(hasCommands)) return "now";
     if (durability === "os") return "deferred";
     // An edge survives this node's power cut, and could not undo the entries that the node has lost.
     if (hasEdges()) return "now";

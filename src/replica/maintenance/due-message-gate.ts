@@ -9,7 +9,6 @@
 
 import type { Logger } from "../../base/runtime/logger.js";
 import { markLacksCapacity } from "../../commands/patch-header.js";
-import { ADMISSION_SINCE } from "../../state-machine/cluster-version.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../state-machine/needs.js";
 import type { DiskStatus } from "../admission/check.js";
@@ -19,10 +18,7 @@ export interface DueMessageGateOptions {
   /**
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
-  readonly machine: () => Pick<
-    Machine,
-    "clusterVersion" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
-  >;
+  readonly machine: () => Pick<Machine, "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules">;
   readonly disk: () => DiskStatus;
   readonly isLeader: () => boolean;
   /** Returns the current time on the cluster's replicated clock, which timestamps the Raft log entries. */
@@ -79,7 +75,7 @@ export class DueMessageGate {
 
   #hasFreeSpaceFor(entries: number): boolean {
     const { machine, disk } = this.#options;
-    const { clusterVersion, delays, sessions } = machine();
+    const { delays, sessions } = machine();
     // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
     // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
@@ -88,7 +84,7 @@ export class DueMessageGate {
     // ones (`reservedBytes`). Half of the worst case is enough here, because the free space check at least
     // doubles this number.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
-    return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
+    return diskAcceptsGrowth(disk(), pendingBytes);
   }
 
   #logWaiting(isWaiting: boolean): void {

@@ -29,13 +29,6 @@ export interface SubmitterOptions {
    * batch in flight would not speed them up.
    */
   readonly isAlone?: () => boolean;
-  /**
-   * Returns whether the cluster version allows a batch of commands to carry a deadline. A batch that reaches
-   * the Raft log after its deadline is not executed.
-   */
-  readonly hasDeadlines?: () => boolean;
-  /** Returns whether the cluster version allows messages to record their publisher. */
-  readonly recordsPublishers?: () => boolean;
   /** Returns whether the node refuses every write, as when it has no leader. */
   readonly isRefusing?: () => boolean;
   readonly schemas?: SchemaCheck;

@@ -328,16 +328,10 @@ export class Submitter {
     this.#begunMs = clock.monotonicMs();
     if (ledger.work === 0) this.#progressMs = this.#begunMs;
     this.#ahead = { work: ledger.work, sinceMs: this.#progressMs };
-    const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
-    this.#follows = deadline?.follows ?? false;
+    const deadline = this.#deadline();
+    this.#follows = deadline.follows;
     this.#schemaRevision = this.#options.schemas?.revision ?? 0;
-    this.#encoder.begin(
-      origin,
-      this.#incarnation,
-      deadline,
-      this.#options.recordsPublishers?.(),
-      this.#schemaRevision,
-    );
+    this.#encoder.begin(origin, this.#incarnation, deadline, true, this.#schemaRevision);
   }
 
   #deadline(): Deadline {

@@ -324,11 +324,10 @@ export class PushRun {
     });
   }
 
-  #verdictOn({ settings, setsAside }: Consumer, outcome: PushOutcome): Verdict {
+  #verdictOn({ settings }: Consumer, outcome: PushOutcome): Verdict {
     if (outcome.kind !== "failed" && outcome.kind !== "refused") return outcome;
-    if (outcome.kind === "failed" && (!setsAside || hasOwnRetries(settings)))
-      return { ...outcome, kind: "retry" };
-    return { ...outcome, kind: setsAside ? "failed" : "down" };
+    if (outcome.kind === "failed" && hasOwnRetries(settings)) return { ...outcome, kind: "retry" };
+    return { ...outcome, kind: "failed" };
   }
 
   /**

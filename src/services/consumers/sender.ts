@@ -48,11 +48,8 @@ export type PushOutcome =
    * The webhook endpoint did not accept the message. "failed" means that the message may be at fault.
    * "refused" points to the endpoint, as with a dropped connection, a proxy error or wrong credentials.
    *
-   * The state machine normally decides whether this uses up one of the message's delivery attempts. There are
-   * two exceptions:
-   *
-   * - With custom retry settings, "failed" always does.
-   * - Before cluster version 7, "failed" always does and "refused" never does.
+   * The state machine normally decides whether this uses up one of the message's delivery attempts. With custom
+   * retry settings, "failed" always does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | {

@@ -27,7 +27,6 @@ import {
   type Repairs,
   type Shortfall,
 } from "../../store/repairs.js";
-import { type WritableFormats, writableFormats } from "../../store/writable-formats.js";
 import type { OverviewProblem } from "../overview/base/report.js";
 import {
   DAMAGE_ADVICE,
@@ -202,7 +201,6 @@ export class SelfRepair implements DamageControl, MemberService {
       if (file === undefined) throw refused("This node has no such damaged file of messages.");
       if (file.messages > messagesMax)
         throw refused(`By now ${file.messages} messages of the file are damaged.`);
-      if (!this.#formats.holes) throw new JangadaError("upgrade_pending");
       const outcome = await this.#attempt(basename(path), ["removed", "damaged"]);
       this.#logChanges();
       this.#wake();
@@ -335,7 +333,7 @@ export class SelfRepair implements DamageControl, MemberService {
     // A corrupt message cannot be fetched from a peer if retention has already removed it on all other
     // members. Let the repair drop such messages without the usual confirmation from an operator, since the
     // rest of the cluster no longer keeps them either.
-    const givesUp: Shortfall[] = this.#formats.holes ? ["removed"] : [];
+    const givesUp: Shortfall[] = ["removed"];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));
     }
@@ -351,15 +349,10 @@ export class SelfRepair implements DamageControl, MemberService {
     this.#logChanges();
   }
 
-  get #formats(): WritableFormats {
-    return writableFormats(this.#options.replica.machine.clusterVersion);
-  }
-
   async #attempt(name: string, givesUp: readonly Shortfall[]): Promise<RepairOutcome> {
     const { replica, storage } = this.#options;
     const outcome = (await this.#repairs?.repair(name, {
       givesUp,
-      formats: this.#formats,
       sources: this.#peers.sources(),
       // Use at most half of the free disk space, leaving the rest for the Raft log.
       freeSpaceBytes: storage.space.freeBytes() / 2,

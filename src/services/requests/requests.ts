@@ -7,7 +7,6 @@ import { assertInvariant } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../../replica/broker.js";
-import { REQUESTS_SINCE } from "../../state-machine/cluster-version.js";
 import type { PublishCommand } from "../../state-machine/command.js";
 import type { CommandResult, Failed, Published, Reply } from "../../state-machine/effects.js";
 import type { StoredMessage } from "../../state-machine/message.js";
@@ -118,16 +117,11 @@ export class Requests {
       listeners: [],
     };
     this.#waiting.add(waiting);
-    // Reject the request if the cluster version is too old. Otherwise the device would act on the request,
-    // but its reply would be rejected.
-    if (this.#broker.state.clusterVersion < REQUESTS_SINCE)
-      this.#end(waiting, { kind: "failed", code: "upgrade_pending" });
-    else
-      this.#broker.submit(
-        { ...command, messages: [{ ...message, expiresAtMs }] },
-        (result) => this.#applied(waiting, properties, result),
-        caller.identity,
-      );
+    this.#broker.submit(
+      { ...command, messages: [{ ...message, expiresAtMs }] },
+      (result) => this.#applied(waiting, properties, result),
+      caller.identity,
+    );
     return () => void this.#forget(waiting);
   }
 

@@ -19,7 +19,6 @@ import type {
   RewritePolicy,
 } from "../../store/retention-store.js";
 import type { SeriesStore } from "../../store/series-store.js";
-import { writableFormats } from "../../store/writable-formats.js";
 import type { BacklogWatch } from "./backlog-watch.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import type { GracePeriod } from "./grace-period.js";
@@ -343,7 +342,6 @@ export class ReplicaMaintenance {
     return {
       freeSpaceBytes,
       bytesMax,
-      formats: writableFormats(replica.machine.clusterVersion),
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),

@@ -31,7 +31,6 @@ import type {
   RetentionSurvey,
   TopicLimits,
 } from "../../store/retention-store.js";
-import { writableFormats } from "../../store/writable-formats.js";
 import type {
   BacklogRelease,
   HistoryView,
@@ -464,7 +463,6 @@ export class RuleKeeper implements RetentionControl {
     return {
       cutoffOf: terms.cutoffOf,
       ...sizeLimit.limits(terms),
-      formats: writableFormats(machine().clusterVersion),
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);

@@ -7,7 +7,6 @@
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { LATE_OCCURRENCES_SINCE } from "../../state-machine/cluster-version.js";
 import type { Command, Occurrence } from "../../state-machine/command.js";
 import { identityIn } from "../../state-machine/delays/delay-records.js";
 import type { RepeatingPublish } from "../../state-machine/delays/delays.js";
@@ -30,7 +29,7 @@ export interface ScheduleKeeperOptions {
    * Returns the current state machine. This is a function because installing a snapshot replaces the
    * instance.
    */
-  readonly machine: () => Pick<Machine, "schedules" | "access" | "clusterVersion" | "offsetMs">;
+  readonly machine: () => Pick<Machine, "schedules" | "access" | "offsetMs">;
   readonly cronTimes: Pick<CronTimes, "around">;
   /** Returns the number of bytes left in a user's disk quota. See `DiskQuotas.freeSpaceOf`. */
   readonly freeQuotaOf?: (user: string) => number;
@@ -185,8 +184,7 @@ export class ScheduleKeeper {
     if (occurrences.length === 0 && !(delaysThroughMs > 0 && machine().schedules.holdsDelays())) return;
     this.#batch = emptyBatch();
     this.#isProposing = true;
-    const isOrdered = machine().clusterVersion >= LATE_OCCURRENCES_SINCE;
-    submit({ kind: "recur", occurrences, ...(isOrdered && { delaysThroughMs }) }, ({ kind }) => {
+    submit({ kind: "recur", occurrences, delaysThroughMs }, ({ kind }) => {
       this.#isProposing = false;
       this.#workedMs = clock.nowMs();
       // If publishing failed, for example on a full disk, pause all schedules and not just the failed ones.

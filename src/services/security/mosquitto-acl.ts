@@ -1,5 +1,5 @@
 /**
- * The rules of a mosquitto ACL file, and what their translations with and without deny rules have in common.
+ * The rules of a mosquitto ACL file, and the helpers for translating them (mosquitto-acl-deny.ts).
  *
  * mosquitto (2.0, security_default.c) applies the first line that matches, in this order: the user's
  * `topic deny` lines, the user's other lines, `pattern deny` lines, and the other patterns. It skips patterns
@@ -58,7 +58,7 @@ const STEPS_MAX = 1_000_000;
 const NAMED_MAX = 5;
 /** All the topics that mosquitto has under `$SYS`. */
 export const STATISTICS = "$SYS/broker/#";
-export const PLACEHOLDER = /%[uc%]/g;
+const PLACEHOLDER = /%[uc%]/g;
 
 export const isDeny = ({ rights: permissions }: AclRule): boolean => permissions.length === 0;
 export const has = (filter: string, placeholder: string): boolean =>

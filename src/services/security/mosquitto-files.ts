@@ -12,7 +12,6 @@ import { JangadaError } from "../../base/errors.js";
 import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 import { type Acl, type AclRule, type Difference, type Sink, STATISTICS } from "./mosquitto-acl.js";
 import { type DenyTarget, DenyTranslation } from "./mosquitto-acl-deny.js";
-import { GrantTranslation } from "./mosquitto-acl-grants.js";
 import { isPasswordHash } from "./passwords.js";
 
 export interface MosquittoFiles {
@@ -31,8 +30,7 @@ export interface ImportTarget {
    */
   readonly hasGrants: boolean;
   readonly users: Iterable<string>;
-  /** Absent if the cluster's version has no deny rules. */
-  readonly deny?: DenyTarget | undefined;
+  readonly deny: DenyTarget;
   /** The maximum number of users, grants and deny rules in one import. */
   readonly entriesMax: number;
 }
@@ -150,8 +148,7 @@ export function importOfMosquitto(
   if (acl !== undefined) {
     const subjects = new Set([...lineOfUser.keys(), ...rules.topics.keys(), ...users, ANONYMOUS]);
     if (!anonymous) subjects.delete(ANONYMOUS);
-    if (deny === undefined) new GrantTranslation(rules, subjects, found).run();
-    else new DenyTranslation(rules, subjects, deny, found).run();
+    new DenyTranslation(rules, subjects, deny, found).run();
   } else if (!hasGrants) {
     for (const [permission, filter] of WITHOUT_ACL)
       found.grant({ to: anonymous ? EVERYONE : USERS, right: permission, filter });

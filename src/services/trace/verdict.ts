@@ -9,7 +9,6 @@
  * A state other than "unknown" is a claim, and must be provable from the replicated state.
  */
 import type { NodeBroker } from "../../replica/broker.js";
-import { DROPS_SINCE, UNCONFIRMED_SINCE } from "../../state-machine/cluster-version.js";
 import { type Drop, findDrop } from "../../state-machine/drops.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 
@@ -188,12 +187,12 @@ export function verdictOfDrop({ reason, isCertain, atMs }: Drop): Verdict {
 
 /** Returns whether a drop of this message would have been recorded. */
 export function isRecorded({ state }: TraceSource, { position }: StoredMessage): boolean {
-  return state.clusterVersion >= DROPS_SINCE && position > state.recordingStart.drops;
+  return position > state.recordingStart.drops;
 }
 
 /** Returns whether the records that cluster version 11 added cover this message. */
 export function isUnconfirmedRecorded(state: TraceSource["state"], { position }: StoredMessage): boolean {
-  return state.clusterVersion >= UNCONFIRMED_SINCE && position > state.recordingStart.unconfirmed;
+  return position > state.recordingStart.unconfirmed;
 }
 
 /** Returns the verdict on a QoS 1 or 2 message that was due to a reader, and that the reader has passed. */

@@ -45,14 +45,7 @@ import { OBSERVATION_KINDS, type Observation } from "../../base/access/token-obs
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import {
-  ACCESS_SINCE,
-  LOGIN_SERVICES_SINCE,
-  REVOCATIONS_SINCE,
-  REVOKED_CERTIFICATES_SINCE,
-  REVOKED_TOKENS_SINCE,
-  TOKEN_GRANTS_SINCE,
-} from "../cluster-version.js";
+import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../cluster-version.js";
 import type {
   ChangeAccessCommand,
   CommandActor,
@@ -338,29 +331,24 @@ export function readTokenId(reader: ByteReader): string {
 }
 
 /** Returns the lowest cluster version at which every node can decode an identity. */
-export function sinceOfIdentity(identity: Identity): number {
-  const proof = proofOf(identity);
-  if (proof === "certificate-chain") return REVOKED_CERTIFICATES_SINCE;
-  if (isIdentified(proof)) return REVOKED_TOKENS_SINCE;
-  if (proof === "token-with-grants") return TOKEN_GRANTS_SINCE;
-  return proof === "service" ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
+export function sinceOfIdentity(identity: Identity | null | undefined): number {
+  return identity && proofOf(identity) === "certificate-chain"
+    ? REVOKED_CERTIFICATES_SINCE
+    : OLDEST_SERVING_VERSION;
 }
 
 /** The results of `replicableIdentity`. A batch writes an identity once only if its commands share the object. */
 const reducedIdentities = new WeakMap<Identity, Identity>();
 
 /**
- * Returns an identity as a cluster of this version can replicate it. Before version 11, that is without its
- * token's id and time, and before version 12 without its certificates. Only the client's own node then knows them.
+ * Returns an identity as a cluster of this version can replicate it. Before version 12, that is without its
+ * certificates. Only the client's own node then knows them.
  */
 export function replicableIdentity(identity: Identity, clusterVersion: number): Identity {
-  const isTooNew =
-    (identity.token !== undefined && clusterVersion < REVOKED_TOKENS_SINCE) ||
-    (identity.certificates !== undefined && clusterVersion < REVOKED_CERTIFICATES_SINCE);
-  if (!isTooNew) return identity;
+  if (identity.certificates === undefined || clusterVersion >= REVOKED_CERTIFICATES_SINCE) return identity;
   const known = reducedIdentities.get(identity);
   if (known !== undefined) return known;
-  const { token: _token, certificates: _certificates, ...rest } = identity;
+  const { certificates: _certificates, ...rest } = identity;
   const copy = {
     ...rest,
     // The groups of a cookie can change with the access rules.
@@ -370,14 +358,6 @@ export function replicableIdentity(identity: Identity, clusterVersion: number): 
   };
   reducedIdentities.set(identity, copy);
   return copy;
-}
-
-/**
- * Returns the lowest cluster version at which every node can decode `CommandActor`, the description of a
- * command's sender.
- */
-export function sinceOfActor({ identity }: CommandActor): number {
-  return identity === null ? REVOCATIONS_SINCE : Math.max(REVOCATIONS_SINCE, sinceOfIdentity(identity));
 }
 
 const ACTOR_KINDS = ["session", "login", "cookie"] as const;

@@ -29,7 +29,7 @@ import { readAlarmSettings, writeAlarmSettings } from "./codec.js";
 import { FieldHistory } from "./field-history.js";
 
 const ALARM_RECORD_VERSION = 8;
-/** The format version of the record of a `Watch` that has a `ReadingOrder` or a `FieldHistory`. */
+/** The format version of the record of a `Watch` that can have a `ReadingOrder` and a `FieldHistory`. */
 const EXTENDED_WATCH_VERSION = 9;
 /** The format version of the record of a `Watch` that has the time of its reading. */
 const TIMED_WATCH_VERSION = 10;
@@ -59,11 +59,10 @@ export function writeKind(
   writer.byte(RECORD_KINDS.indexOf(kind));
 }
 
-/** Returns the oldest format version that can hold a watch. */
-function versionOf({ takenMs, order, field, unusable, unit, firstMet }: Watch): number {
+/** Returns the format version of a watch, which says which optional fields it has. */
+function versionOf({ takenMs, unusable, unit, firstMet }: Watch): number {
   if (unusable !== "" || unit !== "" || firstMet !== null) return NEWEST_WATCH_VERSION;
-  if (takenMs !== null) return TIMED_WATCH_VERSION;
-  return order !== null || field !== null ? EXTENDED_WATCH_VERSION : ALARM_RECORD_VERSION;
+  return takenMs === null ? EXTENDED_WATCH_VERSION : TIMED_WATCH_VERSION;
 }
 
 export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
@@ -79,7 +78,7 @@ export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
     writer.varint(item.turn);
     writer.text(item.value);
     writer.byte(Number(item.isUnreadable));
-    if (version >= EXTENDED_WATCH_VERSION) writeExtension(writer, item);
+    writeExtension(writer, item);
     if (version === NEWEST_WATCH_VERSION) writeValueState(writer, item);
     else if (item.takenMs !== null) writer.varint(item.takenMs);
   } else if (item instanceof AlarmRule) {

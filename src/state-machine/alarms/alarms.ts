@@ -5,18 +5,17 @@
 
 import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import {
-  LATE_READINGS_SINCE,
-  MISSING_FIELDS_SINCE,
-  OWN_TIMES_SINCE,
-  READING_TIMES_SINCE,
-  RECENT_READINGS_SINCE,
-  UNUSABLE_VALUES_SINCE,
-} from "../cluster-version.js";
+import { OWN_TIMES_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
 import { readingTimesOf } from "../reading-times.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { StateRecord } from "../records/records.js";
+import {
+  LATE_READINGS_SINCE,
+  MISSING_FIELDS_SINCE,
+  READING_TIMES_SINCE,
+  RECENT_READINGS_SINCE,
+} from "../replay-rules.js";
 import { AlarmMemory, type MemoryHost } from "./alarm-memory.js";
 import type { AlarmChange } from "./alarm-message.js";
 import type { AlarmRecordItem } from "./alarm-records.js";

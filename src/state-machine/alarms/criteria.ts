@@ -22,8 +22,9 @@ import {
   isTopicFilter,
   isWildcard,
 } from "../../base/topic-names/topic-name.js";
-import { NO_VALUE_WORDS_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
+import { UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
+import { NO_VALUE_WORDS_SINCE } from "../replay-rules.js";
 import type { AlarmReading, AlarmSettings } from "./commands.js";
 import { ALARM_LIMITS } from "./commands.js";
 

@@ -191,6 +191,10 @@ export class ConsumerState implements Consumer {
     return this.redrive !== null || this.table.redrivenCount > 0;
   }
 
+  /**
+   * Whether the consumer keeps reading new messages while failed jobs wait for a retry, so that failed jobs
+   * cannot fill its buffer and block it. It is true from cluster version 7. See job-outcomes.ts.
+   */
   get setsAside(): boolean {
     return this.#others.setsAside;
   }

@@ -119,11 +119,6 @@ export interface Consumer {
   /** When the consumer last found that retention had removed undelivered messages, or 0 if it never has. */
   readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
-  /**
-   * Whether the consumer keeps reading new messages while failed jobs wait for a retry, so that failed jobs
-   * cannot fill its buffer and block it. It is true from cluster version 7. See job-outcomes.ts.
-   */
-  readonly setsAside: boolean;
   /** Whether messages that may not be read wait for a permission. It is true from cluster version 12. */
   readonly withholds: boolean;
   readonly permissions: ConsumerPermissionsView;

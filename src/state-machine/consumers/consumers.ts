@@ -6,19 +6,13 @@
 
 import { limits } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import {
-  DROPS_SINCE,
-  FULL_BACKLOGS_SINCE,
-  LASTING_PROBES_SINCE,
-  SET_ASIDE_SINCE,
-  STORED_GROUPS_SINCE,
-  UNCONFIRMED_SINCE,
-} from "../cluster-version.js";
+import { FULL_BACKLOGS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
+import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../replay-rules.js";
 import type { FullBacklogs } from "../retention/full-backlogs.js";
 import type { Topics } from "../topics/topics.js";
 import { cursorsOf } from "./consumer-cursors.js";

@@ -158,14 +158,13 @@ function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
 export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
   const { dueMs, topic, key, body, schedule, hasOccurred, lastDateMs = 0 } = record;
   if (schedule === undefined) writer.byte(record.isDated ? RECORD_VERSION_DATED : RECORD_VERSION);
-  else if (lastDateMs > 0) writer.byte(RECORD_VERSION_LAST_DATE);
-  else writer.byte(hasOccurred ? RECORD_VERSION_OCCURRED : RECORD_VERSION_SCHEDULE);
+  else writer.byte(RECORD_VERSION_LAST_DATE);
   writer.varint(dueMs);
   writer.text(topic);
   writer.text(key);
   writer.blob(body);
-  if (schedule !== undefined) writeSchedule(writer, schedule);
-  if (lastDateMs === 0) return;
+  if (schedule === undefined) return;
+  writeSchedule(writer, schedule);
   writer.byte(hasOccurred ? 1 : 0);
   writer.varint(lastDateMs);
 }

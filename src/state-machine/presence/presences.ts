@@ -8,7 +8,7 @@
  *
  * The group in parentheses repeats for each connection: its node, that node's restart count, an id that the
  * node assigned, and the time it is given to reconnect. The "online" message is not cleared before
- * `endsAtMs`. From cluster version 11, a record that involves a token ends with `Presence.graceToken` and the
+ * `endsAtMs`. From format version 11, a record ends with `Presence.graceToken` and the
  * token of each connection. Each is a flag and, if that is set, an identity.
  */
 import type { Identity } from "../../base/access/model.js";
@@ -30,7 +30,7 @@ import type { ClientReason } from "../sessions/commands.js";
 import type { Session } from "../sessions/session-view.js";
 import { tokenCost } from "./costs.js";
 
-/** The format version of a record that involves a token. */
+/** The format version that added the tokens. */
 const RECORD_VERSION_TOKENS = 11;
 const PRESENCE_PREFIX = "v/";
 const CLIENTS_NUMBER = 0;
@@ -378,8 +378,7 @@ function readToken(reader: ByteReader): Identity | null {
 function writePresence(out: RecordBatch, { number, topic, endsAtMs, graceToken, holders }: Presence): void {
   const { writer } = out;
   const tokens = [graceToken, ...Array.from(holders, ({ token }) => token)];
-  const hasTokens = tokens.some((token) => token !== null);
-  writer.byte(hasTokens ? RECORD_VERSION_TOKENS : RECORD_VERSION);
+  writer.byte(RECORD_VERSION_TOKENS);
   writer.text(topic);
   writer.varint(endsAtMs);
   writer.varint(holders.size);
@@ -387,7 +386,7 @@ function writePresence(out: RecordBatch, { number, topic, endsAtMs, graceToken, 
     writer.text(node);
     for (const value of [incarnation, hold, graceMs]) writer.varint(value);
   }
-  for (const token of hasTokens ? tokens : []) {
+  for (const token of tokens) {
     writer.byte(Number(token !== null));
     if (token !== null) writeIdentity(writer, token);
   }

@@ -3,19 +3,22 @@
  * topic's name, for example, is in the value.
  *
  * Each value starts with a format version, so that records from several releases can coexist. Version 1,
- * which had no sessions, can still be read. A record is written in the oldest version that can represent it,
- * so that equal states always have equal bytes.
+ * which had no sessions, can still be read. A record is written in its newest version up to cluster version 11,
+ * or in version 12 if it needs that. Some versions also say which optional fields a record has, and its contents
+ * then choose among those. Either way, equal states always have equal bytes.
  *
  * Each feature documents its own records. The record with the key `m` holds the global values of `Meta` in
- * this order, with optional fields in brackets:
+ * this order. Older versions lack the fields in brackets:
  *
  *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag
  *                nextSessionNumber nextSource [count [former tag, through]...] [clusterVersion] [lagMs]
  */
+
 import { DAMAGE_REMEDY } from "../../../common/errors.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { FatalError } from "../../base/errors.js";
+import { FIRST_CLUSTER_VERSION } from "../cluster-version.js";
 
 /** One key-value record of the stored state. It has the same shape as the state store's entries. */
 export interface StateRecord {
@@ -23,7 +26,7 @@ export interface StateRecord {
   readonly value: Uint8Array;
 }
 
-/** The default format version for writing records. */
+/** The format version of the kinds of record that have not changed since the first release. */
 export const RECORD_VERSION = 2;
 /**
  * The format version of a session's delivery progress record if it has a `gone` list. That list holds the
@@ -223,19 +226,12 @@ export interface Meta {
    */
   readonly formerTags: readonly FormerTag[];
   readonly clusterVersion: number;
-  readonly lagMs?: number | undefined;
-}
-
-function metaVersion({ formerTags, clusterVersion, lagMs = 0 }: Meta): number {
-  if (lagMs > 0) return RECORD_VERSION_LAG;
-  if (clusterVersion > 1) return RECORD_VERSION_CLUSTER_VERSION;
-  return formerTags.length === 0 ? RECORD_VERSION : RECORD_VERSION_RENEWED;
+  readonly lagMs: number;
 }
 
 export function encodeMeta(writer: ByteWriter, meta: Meta): void {
-  const { formerTags, clusterVersion, lagMs = 0 } = meta;
-  const version = metaVersion(meta);
-  writer.byte(version);
+  const { formerTags, clusterVersion, lagMs } = meta;
+  writer.byte(RECORD_VERSION_LAG);
   writer.varint(meta.appliedIndex);
   writer.varint(meta.timeMs);
   writer.varint(meta.nextPosition);
@@ -244,13 +240,13 @@ export function encodeMeta(writer: ByteWriter, meta: Meta): void {
   writer.text(meta.streamTag);
   writer.varint(meta.nextSessionNumber);
   writer.varint(meta.nextSource);
-  if (version > RECORD_VERSION) writer.varint(formerTags.length);
+  writer.varint(formerTags.length);
   for (const { tag, through } of formerTags) {
     writer.text(tag);
     writer.varint(through);
   }
-  if (version >= RECORD_VERSION_CLUSTER_VERSION) writer.varint(clusterVersion);
-  if (version === RECORD_VERSION_LAG) writer.varint(lagMs);
+  writer.varint(clusterVersion);
+  writer.varint(lagMs);
 }
 
 export function decodeMeta(value: Uint8Array): Meta {
@@ -266,8 +262,8 @@ export function decodeMeta(value: Uint8Array): Meta {
     nextSessionNumber: isFirstVersion(value) ? 1 : reader.varint(),
     nextSource: isFirstVersion(value) ? 1 : reader.varint(),
     formerTags: version > RECORD_VERSION ? decodeFormerTags(reader, version) : [],
-    clusterVersion: version >= RECORD_VERSION_CLUSTER_VERSION ? reader.varint() : 1,
-    lagMs: version === RECORD_VERSION_LAG ? reader.varint() : undefined,
+    clusterVersion: version >= RECORD_VERSION_CLUSTER_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION,
+    lagMs: version === RECORD_VERSION_LAG ? reader.varint() : 0,
   };
   reader.end();
   return meta;

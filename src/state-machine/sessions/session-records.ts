@@ -30,8 +30,10 @@
  * (`flag [count part...]`) after each subscription and option, and a flag before `inflight`. Version 7 adds
  * the start of a replay of stored messages (`flag [historyAfter]`) after each list of options. Version 10 of a
  * progress record ends with `startedAt changedThrough retainedThrough replayedThrough drops` (drops.ts).
+ * Sessions are written in version 5, and their progress in version 10.
  */
 
+import { OPEN_IDENTITY } from "../../base/access/model.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
@@ -83,8 +85,7 @@ export interface LoadedSession {
 
 export function encodeSession(writer: ByteWriter, session: SessionState): void {
   const { owner, endsAtMs, will, willAtMs } = session;
-  const hasAccess = session.identity.by !== "open" || hasAccessFields(session);
-  writer.byte(hasAccess ? RECORD_VERSION_ACCESS : RECORD_VERSION);
+  writer.byte(RECORD_VERSION_ACCESS);
   writer.byte(
     (session.isPersistent ? SESSION_PERSISTENT : 0) |
       (owner === null ? 0 : SESSION_OWNED) |
@@ -104,11 +105,11 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   if (endsAtMs !== 0) writer.varint(endsAtMs);
   if (willAtMs !== 0) writer.varint(willAtMs);
   if (will !== null) encodeWill(writer, will);
-  if (hasAccess) writeIdentity(writer, session.identity);
+  writeIdentity(writer, session.identity);
   writer.varint(session.subscriptions.length);
   for (const subscription of session.subscriptions) {
     encodeSubscription(writer, subscription);
-    if (hasAccess) encodeAccess(writer, subscription);
+    encodeAccess(writer, subscription);
   }
 }
 
@@ -133,7 +134,9 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   if ((flags & SESSION_ENDS) !== 0) session.endsAtMs = reader.varint();
   if ((flags & SESSION_WILL_WAITS) !== 0) session.willAtMs = reader.varint();
   if ((flags & SESSION_WILL) !== 0) session.will = decodeWill(reader);
-  if (version === RECORD_VERSION_ACCESS) session.identity = readIdentity(reader);
+  const identity = version === RECORD_VERSION_ACCESS ? readIdentity(reader) : OPEN_IDENTITY;
+  // The sessions of a cluster without access control share one object, which saves memory.
+  session.identity = identity.by === "open" ? OPEN_IDENTITY : identity;
   const subscriptions = reader.list(() => decodeSubscription(reader, version));
   if (subscriptions.length > 0) session.subscriptions = subscriptions;
   reader.end();
@@ -242,15 +245,14 @@ export function restoreProgress(session: SessionState, progress: ProgressRecord)
 }
 
 export function encodeProgress(writer: ByteWriter, session: SessionState): void {
-  const version = progressVersion(session);
-  writer.byte(version);
+  writer.byte(RECORD_VERSION_DROPS);
   writer.varint(session.sentThrough);
   encodeState(writer, session.live);
-  encodePasses(writer, session.passes, version);
+  encodePasses(writer, session.passes);
   encodeIncoming(writer, session.incoming);
-  if (version >= RECORD_VERSION_ACCESS) writer.byte(session.inflight === null ? 0 : 1);
+  writer.byte(session.inflight === null ? 0 : 1);
   if (session.inflight !== null) encodeInflight(writer, session, session.inflight);
-  if (version === RECORD_VERSION_DROPS) encodeHistory(writer, session);
+  encodeHistory(writer, session);
 }
 
 function encodeInflight(writer: ByteWriter, session: SessionState, inflight: readonly OpenExchange[]): void {
@@ -282,17 +284,12 @@ function decodeHistory(reader: ByteReader): SessionHistory {
   };
 }
 
-function hasHistory(history: SessionHistory): boolean {
-  const { startedAt, changedThrough, retainedThrough, replayedThrough, drops } = history;
-  return startedAt + changedThrough + retainedThrough + replayedThrough + drops.length > 0;
-}
-
-function encodePasses(writer: ByteWriter, passes: readonly PassProgress[], version: number): void {
+function encodePasses(writer: ByteWriter, passes: readonly PassProgress[]): void {
   writer.varint(passes.length);
   if (passes.length === 0) return;
   for (const pass of passes) {
-    encodePass(writer, pass, version);
-    if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
+    encodePass(writer, pass);
+    encodePositions(writer, pass.gone, pass.through);
   }
 }
 
@@ -304,17 +301,6 @@ function encodeIncoming(writer: ByteWriter, incoming: ReadonlySet<number>): void
   writer.varint(incoming.size);
   if (incoming.size === 0) return;
   for (const packetId of [...incoming].sort((a, b) => a - b)) writer.varint(packetId);
-}
-
-/** Returns the oldest record format version that can represent the session's delivery progress. */
-function progressVersion(session: SessionState): number {
-  const { inflight, passes } = session;
-  if (hasHistory(session)) return RECORD_VERSION_DROPS;
-  if (passes.length === 0) return inflight === null ? RECORD_VERSION : RECORD_VERSION_INFLIGHT;
-  if (passes.some(({ historyAfter }) => historyAfter !== undefined)) return RECORD_VERSION_HISTORY;
-  if (passes.some(hasAccessFields)) return RECORD_VERSION_ACCESS;
-  if (inflight !== null) return RECORD_VERSION_INFLIGHT;
-  return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
 }
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
@@ -339,7 +325,7 @@ function decodeInflight(reader: ByteReader, sources: readonly DeliveryProgress[]
   return reader.list(() => readExchange(reader, reader.varint()));
 }
 
-function encodePass(writer: ByteWriter, pass: PassProgress, version: number): void {
+function encodePass(writer: ByteWriter, pass: PassProgress): void {
   writer.varint(pass.source);
   writer.varint(pass.asOf);
   encodeState(writer, pass);
@@ -348,9 +334,8 @@ function encodePass(writer: ByteWriter, pass: PassProgress, version: number): vo
     writer.byte(optionFlags(options));
     writer.text(options.filter);
     if (options.subscriptionId !== 0) writer.varint(options.subscriptionId);
-    if (version >= RECORD_VERSION_ACCESS) encodeAccess(writer, options);
+    encodeAccess(writer, options);
   }
-  if (version < RECORD_VERSION_HISTORY) return;
   writer.byte(pass.historyAfter === undefined ? 0 : 1);
   if (pass.historyAfter !== undefined) writer.varint(pass.historyAfter);
 }
@@ -456,10 +441,6 @@ function decodeAccess(
     ...((flags & ACCESS_EXCEPT) !== 0 && { except: reader.texts() }),
     ...((flags & ACCESS_PUBLISHER) !== 0 && { withPublisher: true }),
   };
-}
-
-function hasAccessFields({ subscriptions }: Pick<PassProgress, "subscriptions">): boolean {
-  return subscriptions.some(({ within, withPublisher }) => within !== undefined || withPublisher);
 }
 
 function flagsOf(reader: ByteReader, known: number): number {

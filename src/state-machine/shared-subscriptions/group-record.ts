@@ -17,7 +17,7 @@ import {
   RECORD_VERSION_STORED_GROUP,
   recordKey,
 } from "../records/records.js";
-import { NOTHING_DROPPED, readDropCounts, writeDropCounts } from "./drop-counts.js";
+import { readDropCounts, writeDropCounts } from "./drop-counts.js";
 import { readGroupLetters, writeGroupLetters } from "./group-letters.js";
 import { END_REASONS, type SharedGroup } from "./shared-group.js";
 import { chunkKey } from "./shared-records.js";
@@ -38,25 +38,23 @@ export function writeGroup(out: RecordBatch, group: SharedGroup): void {
   writeMain(out, group);
 }
 
-function versionOf({ isKept, ended, dueMs, stored, outcomes }: SharedGroup): number {
-  const { dead, suspects, dropped, history } = outcomes;
-  if (isKept || ended !== null || dueMs !== 0 || !stored.isBlank || suspects.size > 0 || dead !== null)
-    return RECORD_VERSION_STORED_GROUP;
-  if (dropped !== NOTHING_DROPPED) return RECORD_VERSION_ORDER;
-  return history.isEmpty ? RECORD_VERSION : RECORD_VERSION_DROPS;
+/** Returns whether a subscription has any of the fields that cluster version 12 added. */
+function needsStored({ isKept, ended, dueMs, stored, outcomes }: SharedGroup): boolean {
+  const { dead, suspects } = outcomes;
+  return isKept || ended !== null || dueMs !== 0 || !stored.isBlank || suspects.size > 0 || dead !== null;
 }
 
 function writeMain(out: RecordBatch, group: SharedGroup): void {
   const { writer } = out;
-  const version = versionOf(group);
-  writer.byte(version);
+  const hasStored = needsStored(group);
+  writer.byte(hasStored ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
   writer.text(group.share);
   writer.text(group.filter);
   writer.varint(group.members.ring.last);
   writer.varint(group.queue.backlog.nextChunk);
-  if (version >= RECORD_VERSION_ORDER) writeDropCounts(writer, group.outcomes.dropped);
-  if (version >= RECORD_VERSION_DROPS) group.outcomes.history.write(writer);
-  if (version >= RECORD_VERSION_STORED_GROUP) writeStored(writer, group);
+  writeDropCounts(writer, group.outcomes.dropped);
+  group.outcomes.history.write(writer);
+  if (hasStored) writeStored(writer, group);
   out.put(recordKey("g", group.number));
 }
 

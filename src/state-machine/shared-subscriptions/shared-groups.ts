@@ -7,20 +7,20 @@
 import { NO_PERMISSIONS } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
-import {
-  DROPS_SINCE,
-  FAIR_QUOTAS_SINCE,
-  ORDERED_SHARES_SINCE,
-  SHARED_WINDOWS_SINCE,
-  STORED_GROUPS_SINCE,
-  UNCONFIRMED_SINCE,
-} from "../cluster-version.js";
+import { STORED_GROUPS_SINCE } from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
+import {
+  DROP_COUNTS_SINCE,
+  DROPS_SINCE,
+  FAIR_QUOTAS_SINCE,
+  SHARED_WINDOWS_SINCE,
+  UNCONFIRMED_SINCE,
+} from "../replay-rules.js";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
 import { isNamedWorker, mayJoin } from "./admission.js";
@@ -113,7 +113,7 @@ export class SharedGroups {
       ...ceilings,
       isFair: () => state.clusterVersion >= FAIR_QUOTAS_SINCE,
       isRecording: () => state.clusterVersion >= DROPS_SINCE,
-      isCounting: () => state.clusterVersion >= ORDERED_SHARES_SINCE,
+      isCounting: () => state.clusterVersion >= DROP_COUNTS_SINCE,
       isStored: () => state.clusterVersion >= STORED_GROUPS_SINCE,
       nowMs: () => state.timeMs,
       shedLargest: () => {

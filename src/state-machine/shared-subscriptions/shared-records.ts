@@ -8,7 +8,7 @@
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder] [keyHash])...
  *
  * - The first record is the subscription itself. `lastGiven` is the session that got the last message.
- *   It has format version 10 only with a `history` (queue-history.ts), and 11 only with `dropped` (drop-counts.ts).
+ *   Format version 10 added `history` (queue-history.ts), and 11 added `dropped` (drop-counts.ts).
  * - An `m` record has one subscriber's unacknowledged messages, and its limit on them (`window`). It exists
  *   only while there is a message or a limit, and has format version 6 only with a limit. A message's stream
  *   position is `asOf - behind`.

@@ -6,12 +6,7 @@
  */
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import {
-  openRecord,
-  RECORD_VERSION_DROPS,
-  RECORD_VERSION_UNCONFIRMED,
-  type StateRecord,
-} from "../records/records.js";
+import { openRecord, RECORD_VERSION_UNCONFIRMED, type StateRecord } from "../records/records.js";
 
 const KEY = "recording";
 /** The limits on the ended shared subscriptions that are remembered with their filter. */
@@ -76,18 +71,16 @@ export class RecordingStart {
 
   writeAll(out: RecordBatch): void {
     const { writer } = out;
-    const hasLaterFields = this.unconfirmed > 0 || this.#endedShares.size > 0;
-    if (this.clientEvents === 0 && !hasLaterFields) return;
-    writer.byte(hasLaterFields ? RECORD_VERSION_UNCONFIRMED : RECORD_VERSION_DROPS);
+    if (this.clientEvents + this.unconfirmed + this.#endedShares.size === 0) return;
+    writer.byte(RECORD_VERSION_UNCONFIRMED);
     writer.varint(this.drops);
     writer.varint(this.clientEvents);
-    if (hasLaterFields) {
-      writer.varint(this.unconfirmed);
-      writer.varint(this.#endedShares.size);
-      for (const [filter, position] of this.#endedShares) {
-        writer.text(filter);
-        writer.varint(position);
-      }
+
+    writer.varint(this.unconfirmed);
+    writer.varint(this.#endedShares.size);
+    for (const [filter, position] of this.#endedShares) {
+      writer.text(filter);
+      writer.varint(position);
     }
     out.put(KEY);
   }

@@ -169,7 +169,7 @@ export class SegmentRepairs implements Repairs {
       // whether the segment was compressed. The next line then assumes that it was. An uncompressed copy
       // could be much larger than the original, and force retention to evict other messages.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
-      const isCompressed = segment.isCompressed || (isUnknown && policy.formats.compression);
+      const isCompressed = segment.isCompressed || isUnknown;
       try {
         const copy = await this.#verifiedCopy(segment, isCompressed, (salvage, to) =>
           this.#fill(salvage, to, { damage, refill, policy, lost, isCompressed }),

@@ -4,10 +4,9 @@
  */
 
 import { writeAtomically } from "../../../common/disk.js";
-import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import type { Erasure, ErasureStep } from "../erasable-store.js";
 import { diskError, storeFileName } from "../messages/format/segment-format.js";
-import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/format/trims.js";
+import { encodeTrims, type Trims, withDropped } from "../messages/format/trims.js";
 import { isLive, withoutCovered } from "../messages/memory/holes.js";
 import type { TrimsFile } from "../messages/recovery/recovery.js";
 import type { Hole } from "../repairs.js";
@@ -22,7 +21,6 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../retention-store.js";
-import { writableFormats } from "../writable-formats.js";
 import type { Qos0Removal } from "./held-cuts.js";
 import { backlogBytes, historyStats } from "./history-stats.js";
 import { surveyTopics } from "./partial-survey.js";
@@ -40,8 +38,7 @@ const NO_HISTORY: HistoryStats = {
 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
-export interface ReclaimerParts
-  extends Omit<RewriteParts, "qos0Scans" | "record" | "drop" | "retentionFormats" | "saveCounts"> {
+export interface ReclaimerParts extends Omit<RewriteParts, "qos0Scans" | "record" | "drop" | "saveCounts"> {
   /** The cache that speeds up startup. Its counts must follow every removal. */
   readonly cache: {
     forget(topicId: number): void;
@@ -59,8 +56,6 @@ export class Reclaimer {
   /** Whether there is disk space to reclaim, so that the next retention round should run early. */
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
-  /** The formats that the last retention round was given. */
-  #formats = writableFormats(FIRST_CLUSTER_VERSION);
   #lastRewrite: RewriteRound | null = null;
   /**
    * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
@@ -78,7 +73,6 @@ export class Reclaimer {
       qos0Scans: new Qos0Scans(parts.catalog.scheduler),
       drop,
       record: (holes, dropped) => this.record(holes, dropped),
-      retentionFormats: () => this.#formats,
     };
     this.trimsFile = trimsFile;
   }
@@ -102,7 +96,6 @@ export class Reclaimer {
    */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
-    this.#formats = policy.formats;
     const round = new RetentionRound(this.#parts, policy);
     // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
@@ -293,9 +286,8 @@ export class Reclaimer {
     const drops = withDropped(before.trims, dropped);
     const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
-    const backlogFloors = this.#formats.backlogFloors ? table.backlogFloors(moved, onlyQos0) : [];
-    const content = { floors: table.floors(moved), lost, backlogFloors, ...drops };
-    const trims: Trims = { ...content, version: trimsVersionFor(content, this.#formats.sparseFiles) };
+    const backlogFloors = table.backlogFloors(moved, onlyQos0);
+    const trims: Trims = { floors: table.floors(moved), lost, backlogFloors, ...drops };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
     await this.#parts.syncLog();

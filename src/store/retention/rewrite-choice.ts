@@ -20,6 +20,8 @@ const DEAD_RATIO_PRESSED = 1 / 8;
 const MERGE_RATIO = 2;
 /** The maximum number of segments merged into one file, which bounds how much one rewrite reads. */
 const RUN_SEGMENTS_MAX = 32;
+/** The maximum span of positions in a segment, because its index stores relative positions in 32 bits. */
+const SPAN_MAX = 2 ** 32 - 1;
 /**
  * Limits on the blocks and decompressed bytes that are merged into one compressed segment. They bound the
  * merge's memory and time, because a small compressed segment can contain a lot of data.
@@ -50,12 +52,8 @@ export interface RunLimits {
   /** Whether there is disk pressure: free space is low, or the files exceed the node's byte limit. */
   readonly isPressed: boolean;
   readonly mayCompress: boolean;
-  /**
-   * The maximum bytes of messages to merge into one segment file. `spanMax` is the maximum number of stream
-   * positions that the file may cover.
-   */
+  /** The maximum bytes of messages to merge into one segment file. */
   readonly bytesMax: number;
-  readonly spanMax: number;
 }
 
 export function isWasteful(usage: SegmentDiskUsage, isPressed: boolean): boolean {
@@ -135,7 +133,7 @@ export function isIntactRun({ segments }: SegmentRun): boolean {
   return !segments.some(({ isDamaged }) => isDamaged);
 }
 
-function mayJoin(older: SegmentRun, newer: SegmentRun, { bytesMax, spanMax }: RunLimits): boolean {
+function mayJoin(older: SegmentRun, newer: SegmentRun, { bytesMax }: RunLimits): boolean {
   const isSmallEnough =
     older.blocks + newer.blocks <= RUN_BLOCKS_MAX &&
     older.decompressedBytes + newer.decompressedBytes <= RUN_DECOMPRESSED_BYTES_MAX;
@@ -146,6 +144,6 @@ function mayJoin(older: SegmentRun, newer: SegmentRun, { bytesMax, spanMax }: Ru
     (older.isDue || older.liveBytes <= newer.liveBytes * MERGE_RATIO) &&
     older.liveBytes + newer.liveBytes <= bytesMax &&
     older.segments.length + newer.segments.length <= RUN_SEGMENTS_MAX &&
-    newer.lastPosition - older.basePosition <= spanMax
+    newer.lastPosition - older.basePosition <= SPAN_MAX
   );
 }

@@ -22,7 +22,6 @@ import { TopicBitmap } from "../messages/segments/topic-bitmap.js";
 import type { SegmentWriter } from "../messages/writing/segment-writer.js";
 import type { Hole } from "../repairs.js";
 import type { RewriteOutcome, RewritePolicy } from "../retention-store.js";
-import type { WritableFormats } from "../writable-formats.js";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
@@ -52,14 +51,6 @@ const COMPRESSION_INPUT_BYTES_MAX = 128 * 1024 * 1024;
  * compression. Messages are then arriving faster than they could be compressed.
  */
 const FLOOD_BYTES = 256 * 1024 * 1024;
-/** The maximum span of positions in a segment, because its index stores relative positions in 32 bits. */
-const SPAN_MAX = 2 ** 32 - 1;
-/**
- * The maximum number of stream positions that a merged segment may cover while the cluster version is below
- * 5. Older releases read very sparse segments slowly, because they iterate even over positions without a
- * message.
- */
-const OLD_SPAN_MAX = 2 ** 22;
 
 export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
@@ -71,8 +62,6 @@ export interface RewriteParts extends Segments {
    * may run in a worker thread.
    */
   readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
-  /** Returns the formats that the last retention round was given, or the oldest if none has run. */
-  readonly retentionFormats: () => WritableFormats;
   /**
    * Returns whether a snapshot or backup is accessing the files by name, so that they must not be replaced.
    */
@@ -137,7 +126,7 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   async run(qos0Removal: Qos0Removal | null): Promise<void> {
-    const { catalog, usage, segmentBytes, isHeld, retentionFormats } = this.#parts;
+    const { catalog, usage, segmentBytes, isHeld } = this.#parts;
     const { freeSpaceBytes, bytesMax } = this.#policy;
     // Do not compact a damaged segment whose messages could not be counted. Its topics may be missing from
     // the per-topic counts, and compaction would discard their messages as if the topics were deleted.
@@ -155,14 +144,12 @@ export class RewriteRound implements RewriteOutcome {
         segment.largeTopics =
           (await catalog.suspects.unlessDamaged(findLargeTopics(catalog, segment))) ?? undefined;
     }
-    const spanMax = retentionFormats().sparseFiles ? SPAN_MAX : OLD_SPAN_MAX;
-    const mayCompress = this.#policy.formats.compression && !this.#isFlooded;
+    const mayCompress = this.#policy.mayCompress !== false && !this.#isFlooded;
     if (mayCompress) await this.#sample();
     const runs = chooseRuns(usages, {
       isPressed,
       mayCompress,
       bytesMax: Math.min(segmentBytes / 2, freeSpaceBytes),
-      spanMax,
     });
     let done = 0;
     let compressionInputBytes = 0;

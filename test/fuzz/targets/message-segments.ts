@@ -13,7 +13,6 @@ import {
   SEGMENT_HEADER_BYTES,
 } from "../../../src/store/messages/format/segment-format.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -68,8 +67,7 @@ async function written(mayPack = true): Promise<Original> {
       }),
     ]);
     mark = await store.sync();
-    if (i === 7 && mayPack)
-      await rewriteAll(store, undefined, { formats: formatsWith({ compression: mayPack }) });
+    if (i === 7 && mayPack) await rewriteAll(store, undefined, { mayCompress: true });
   }
   await store.retain(
     policy({ nowMs: stream.timeMs, topic: (id) => (id === 2 ? { ageMs: 1e12, bytes: 60 } : FOREVER) }),

@@ -10,7 +10,7 @@ import { jangada } from "../cli/in-process.js";
 import { tokenOf } from "../clients/closed-node.js";
 import { clientAt, type Logged, post, type Settings, started } from "../edges/stage.js";
 import { ask } from "../http/access/closed-host.js";
-import { adminOf, bearer, openShop, REVOKED, SHOP, signed, verdict } from "./revocation-stage.js";
+import { adminOf, bearer, openShop, REVOKED, signed, verdict } from "./revocation-stage.js";
 
 const LONG = { timeout: 30_000 };
 const PATIENT = { timeout: 15_000 };
@@ -306,21 +306,4 @@ test("a subscription of the JavaScript client resumes with a new token, and miss
   const received: string[] = [];
   for await (const message of messages) if (received.push(message.text()) === 2) break;
   expect(received).toEqual(["1", "2"]);
-});
-
-test("a cluster that is held at cluster version 10 refuses revocations and the issuer's new settings", async () => {
-  const { node, admin } = await stage({}, { clusterVersionMax: 10 });
-  for (const [line, body] of [
-    ["POST /access/revocations", { issuer: "shop", user: "ana" }],
-    ["DELETE /access/revocations?issuer=shop&user=ana", undefined],
-    ["PUT /access/issuers?name=shop", { ...SHOP, forbidDelayed: true }],
-    ["PUT /access/issuers?name=shop", { ...SHOP, revoker: "api" }],
-  ] as const)
-    expect((await admin.attempt(line, body)).json).toMatchObject({
-      code: "upgrade_pending",
-      detail: expect.stringContaining("cluster version 11"),
-    });
-  await admin.trust({ forbidDelayed: false });
-  expect((await admin.call("GET /access/revocations")).revocations).toEqual([]);
-  expect(await verdict(node, await signed("ana"))).toBe("works");
 });

@@ -238,13 +238,6 @@ test("a malformed or oversized grants claim gets an error that names the claim a
   await expect(trust({ groupsClaim: "grants" })).rejects.toThrow("the grants claim must differ");
 });
 
-test("a cluster that is held at cluster version 9 refuses an issuer with a grants claim", async () => {
-  const node = await started({ clusterVersionMax: 9 });
-  await Admin.close(node.url);
-  const refused = await ask(node.url, "PUT /access/issuers?name=idp", asLocalAdministrator(node), ISSUER);
-  expect(refused.outcome).toBe("upgrade_pending");
-});
-
 test("`issuer add --grants-claim` is listed, audited and exported, and leaving it out again gives a warning", async () => {
   const node = await started();
   await Admin.close(node.url);

@@ -7,7 +7,6 @@ import { quoted } from "../../../common/format.js";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { ask } from "../http/access/closed-host.js";
 import { ALL_COMMANDS } from "./commands.js";
 import { jangada, type Said } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
@@ -141,23 +140,6 @@ it("an access file holds deny rules, and a key deny without entries removes them
     "remove deny @guests write house/%u/key\n1 change made\n",
   );
   expect(await out("access export")).toBe(before);
-});
-
-it("below cluster version 11, every way to change deny rules is refused, and an empty list is accepted", async () => {
-  const older = await startTestNode({ clusterVersionMax: 10 });
-  onTestFinished(() => older.close());
-  const document = { users: [], grants: [], deny: [{ to: "ana", right: "read", filter: "a" }] };
-  for (const [line, body] of [
-    ["POST /access/deny", { to: "ana", rights: ["read"], filter: "a" }],
-    ["DELETE /access/deny?to=ana&rights=read&filter=a", undefined],
-    ["PUT /access", document],
-    ["PUT /access?dryRun=true", document],
-  ] as const)
-    expect((await ask(older.url, line, {}, body)).json, line).toMatchObject({
-      code: "upgrade_pending",
-      detail: expect.stringContaining("deny rules need cluster version 11, and the cluster is at 10"),
-    });
-  expect((await ask(older.url, "PUT /access", {}, { ...document, deny: [] })).json.changes).toEqual([]);
 });
 
 it("against a release without deny rules, deny says so and user show still works", async () => {

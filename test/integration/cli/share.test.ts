@@ -150,15 +150,3 @@ it("the client lists every name once, across pages", async () => {
     /only to the order topic/,
   );
 });
-
-it("below cluster version 11, set is refused and ls does not claim that nothing was dropped", async () => {
-  const old = await startTestNode({ clusterVersionMax: 10 });
-  onTestFinished(() => old.close());
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${old.mqttPort}`, { reconnectPeriod: 0 });
-  onTestFinished(() => client.endAsync(true));
-  await client.subscribeAsync("$share/old/#", { qos: 1 });
-  await expect(jangada(`share set old --order topic`, { JANGADA_URL: old.url })).rejects.toThrow(
-    /ordered shared subscriptions need cluster version 11, and the cluster is at 10; upgrade/,
-  );
-  expect((await jangada(`share ls`, { JANGADA_URL: old.url })).out).toContain("drops not counted until");
-});

@@ -222,8 +222,8 @@ describe("a presence list that is read without the publisher permission", () => 
   });
 });
 
-it("an entry from before cluster version 10 keeps its name, and is marked as unverified", async () => {
-  const old = await startTestNode({ clusterVersionMax: 9 });
+it("an entry without a publisher keeps its name, and is marked as unverified", async () => {
+  const old = await startTestNode({ recordPublishers: false });
   onTestFinished(() => old.close());
   const client = new Jangada(old.url);
   await client.publish("online/u17", { user: "ana", since: 1, info: "here" }, { retain: true });

@@ -1,10 +1,5 @@
 /** Tests a webhook's retry settings: how `giveUpSeconds` is stored, and that `ownRetries` shows a change from the defaults. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import {
-  assertSettingsSupported,
-  replaceConsumerSettings,
-  storable,
-} from "../../../src/protocols/http/consumers/consumer-settings.js";
 import { receiver } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "./api.js";
@@ -43,22 +38,4 @@ it("a webhook keeps its giveUpSeconds setting until it is reset, and a pull cons
   expect(await patch({ giveUpSeconds: null })).toMatchObject({ giveUpSeconds: 259_200 });
   const refusal = await api.ask("PATCH /consumers/time", { to: null, giveUpSeconds: 60 });
   expect(refusal.json.detail).toContain("needs `to`");
-});
-
-it("below cluster version 7, the webhook settings giveUpSeconds, maxRate and headers are refused with upgrade_pending", () => {
-  for (const given of [{ giveUpSeconds: 60 }, { maxRate: 1 }, { headers: { "X-A": "1" } }]) {
-    expect(() => assertSettingsSupported(6, given)).toThrow(
-      expect.objectContaining({ code: "upgrade_pending" }),
-    );
-    expect(() => assertSettingsSupported(7, given)).not.toThrow();
-  }
-  expect(() =>
-    assertSettingsSupported(6, { giveUpSeconds: 259_200, maxRate: null, headers: null }),
-  ).not.toThrow();
-  const { settings } = replaceConsumerSettings("a", undefined, {
-    filters: ["a"],
-    to: "https://crm.example",
-    maxAttempts: 5,
-  });
-  expect([6, 7].map((behaviour) => storable(behaviour, settings).hasOwnRetries)).toEqual([undefined, true]);
 });

@@ -125,25 +125,11 @@ it("a new alarm rule for a missing field fires for a sensor that has already sto
   expect(JSON.stringify(await examineNode(new URL(node.url)))).not.toContain("field_missing");
 });
 
-it("at cluster version 8, alarm rules behave as before: a backdated message can fire one, and 'is missing' is refused", async () => {
-  const { url } = await autoClose(startTestNode({ clusterVersionMax: 8 }));
-  const raised: number[] = [];
-  for (const base of [url, node.url]) {
-    const publisher = new Jangada(base);
-    await publisher.publish("late", "1");
-    await publisher.publish("late", "9", { userProperties: [["jangada-time", "2020-01-01"]] });
-    raised.push(
-      (await eventually(() => publisher.alarms.set("late", { filter: "late", when: "> 8" }))).raised,
-    );
-  }
-  expect(raised).toEqual([1, 0]);
-  const rule = { filter: "late", when: "is missing", for: "1m" };
-  const request = {
-    method: "PUT",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(rule),
-  };
-  expect(await (await fetch(`${url}/alarms/probe`, request)).text()).toContain("upgrade_pending");
+it("a backdated message does not fire a new alarm rule", async () => {
+  const publisher = new Jangada(node.url);
+  await publisher.publish("late", "1");
+  await publisher.publish("late", "9", { userProperties: [["jangada-time", "2020-01-01"]] });
+  expect((await publisher.alarms.set("late", { filter: "late", when: "> 8" })).raised).toBe(0);
 });
 
 it("a new rule that finds a last message with an old timestamp gives the reading's time", async () => {

@@ -10,7 +10,6 @@ let publisher: RawClient;
 beforeEach(async () => {
   server = await startMqtt();
   publisher = await connected(server.port, "publisher");
-  await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
 });
 
 afterEach(() => server.close());

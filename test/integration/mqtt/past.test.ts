@@ -11,9 +11,7 @@ import {
 } from "mqtt-packet";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { JangadaError } from "../../../src/base/errors.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
 import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { FakeBroker } from "../../support/fake-broker.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { until } from "../../support/until.js";
 import { change, grant, revoke, user } from "../../unit/access/changes.js";
@@ -482,20 +480,6 @@ describe("a request for history in SUBSCRIBE is refused", () => {
     const reader = await Reader.connect({ requestProblemInformation: false });
     reader.send(subscription("a", last(-1)));
     await reader.raw.expect("90 04 00 01 00 83");
-  });
-
-  it("for a persistent session during an upgrade, but not for a clean one", async () => {
-    await server.close();
-    server = await startMqtt({ broker: new FakeBroker(systemClock, 6) });
-    await publish("a");
-    const kept = await Reader.connect(KEPT, { clientId: "kept" });
-    expect(await kept.subscribe("a", ALL)).toMatchObject({
-      granted: [0x83],
-      properties: { reasonString: expect.stringContaining("upgrade") },
-    });
-    const clean = await Reader.connect();
-    await clean.subscribe("a", ALL);
-    expect(positions(await clean.rest("a"))).toEqual([1]);
   });
 
   it("when reading the history fails: by SUBACK, or by DISCONNECT if the failure is temporary", async () => {

@@ -1,8 +1,6 @@
 /** Tests QoS 2 publishes byte for byte (MQTT 3.1.1 and 5.0, 4.3.3). A message that is resent before PUBREL is stored only once. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
@@ -210,7 +208,6 @@ describe("many unacknowledged publishes (MQTT-3.3.4-9)", () => {
   ])(
     "a %s session may have 65,535 QoS 2 messages waiting for PUBREL, as Receive Maximum says",
     async (_what, options) => {
-      await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
       const client = await connected(server.port, "publisher", options);
       for (let from = 1; from <= 65_535; from += 13_107) {
         client.send(many(13_107, from));
@@ -265,26 +262,5 @@ describe("QoS 2 in an MQTT 5.0 persistent session while the broker rejects publi
     client.send(publishPacket("a", "x", { id: 2, qos: 2 }));
     expect((await client.takePacket()).subarray(2, 5)).toEqual(Buffer.from([0, 2, 0x97]));
     expect(published()).toEqual([]);
-  });
-
-  it("a message is refused while too many others wait for PUBREL, and accepted after a PUBREL", async () => {
-    await server.close();
-    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
-    const lost = await connected(server.port, "publisher", KEPT);
-    const full = Array.from({ length: limits.unreleasedMax }, (_, i) =>
-      publishPacket("a", "x", { id: i + 1, qos: 2 }),
-    );
-    lost.send(Buffer.concat(full));
-    await lost.take(4 * full.length);
-    lost.drop();
-    const client = await RawClient.open(server.port);
-    client.send(connectPacket("publisher", KEPT));
-    await client.expect(connack(1));
-    client.send(publishPacket("a", "y", { id: 9_000, qos: 2 }));
-    expect((await client.takePacket()).subarray(2, 5)).toEqual(Buffer.from([0x23, 0x28, 0x97]));
-    client.send("62 02 00 01");
-    await client.expect("70 02 00 01");
-    client.send(publishPacket("a", "y", { id: 9_000, qos: 2 }));
-    await client.expect("50 02 23 28");
   });
 });

@@ -133,17 +133,6 @@ test("a webhook gets null once its user loses the permission, and other consumer
   expect(await refused({ to: `${url}/alarms`, preset: "ntfy" })).toMatch(/^400 publisher: .* preset/);
 });
 
-test("at cluster version 9, nothing about publishers is stored, and a reader that asks gets null", async () => {
-  const stage = await Stage.start({ clusterVersionMax: 9 });
-  await expect(stage.grant("ana", "publisher", "#")).rejects.toThrow(/upgrade_pending/);
-  const webhook = { filters: ["a"], to: (await receiver()).url, publisher: true };
-  await expect(stage.ok(ROOT, "PUT /consumers/hook", webhook)).rejects.toThrow(/upgrade_pending/);
-  await stage.publish("a");
-  expect(await stage.json(ROOT, "GET /topic/retained?topic=a&publisher=true")).toMatchObject({
-    publisher: null,
-  });
-});
-
 test("jangada history prints publishers on request, and a name or payload cannot imitate another line", async () => {
   const stage = await Stage.start();
   const env = { JANGADA_URL: stage.node.url, JANGADA_USER: "root", JANGADA_PASSWORD: ROOT_PASSWORD };

@@ -114,14 +114,3 @@ test("without access control, every subscriber may ask, and $SYS messages are fr
     });
   });
 });
-
-test("at cluster version 9, a session cannot store the request", async () => {
-  const stage = await Stage.start({ clusterVersionMax: 9 });
-  const subscriber = await stage.subscriber(ROOT, { clientId: "phone", ...PERSISTENT });
-  expect(await subscriber.subscribe("a", ASKING)).toMatchObject({
-    properties: {
-      reasonString: expect.stringContaining("upgrade"),
-      userProperties: { "jangada-applied": "none" },
-    },
-  });
-});

@@ -55,9 +55,7 @@ export class Stage {
     const config = { dataDir: `${directory}/data`, retentionAgeMs: CENTURY_MS, ...settings };
     const stage = new Stage(await autoClose(startTestNode(config)));
     const issuer = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk] };
-    // A grants claim needs cluster version 10, so this also waits for the upgrade.
-    const grants = settings.clusterVersionMax === undefined && { grantsClaim: "grants" };
-    await eventually(() => stage.json(ROOT, "PUT /access/issuers?name=idp", { ...issuer, ...grants }), 50);
+    await stage.json(ROOT, "PUT /access/issuers?name=idp", { ...issuer, grantsClaim: "grants" });
     return stage;
   }
 

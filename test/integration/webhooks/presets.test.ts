@@ -74,15 +74,12 @@ it("a plain webhook gets a signed test message, and can be switched to a notific
     });
 });
 
-it.each<[Partial<ServeConfig>, string]>([
-  [{ clusterVersionMax: 8 }, "needs cluster version 9"],
-  [{ pushNetworks: ["public"] }, "--push-networks"],
-])("with %j, a webhook for a notification service can be neither added nor tested", async (config, cause) => {
-  const { api } = await started(config);
+it("a webhook for a notification service outside --push-networks can be neither added nor tested", async () => {
+  const { api } = await started({ pushNetworks: ["public"] });
   const { address: to, statuses } = await notificationService("ntfy");
   const added = await api.ask("PUT /consumers/a", { filters: ["a"], to, preset: "ntfy" });
   const tested = await api.ask("POST /consumers/a/test", { to, preset: "ntfy" });
-  expect(added.json.detail).toContain(cause);
+  expect(added.json.detail).toContain("--push-networks");
   expect([tested.json.detail, statuses]).toEqual([added.json.detail, []]);
 });
 

@@ -1,10 +1,11 @@
 /** Tests that command envelopes round-trip, and that invalid bytes give one clear error. golden-envelopes.test.ts checks exact bytes. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_VERSION } from "../../../src/commands/format.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
 import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
@@ -250,7 +251,7 @@ describe("decoding unusual bytes", () => {
 
   it("fails with command_version for a newer version, and names a newer release as the remedy", () => {
     const bytes = Buffer.from(header);
-    bytes[0] = NEWEST_VERSION + 1;
+    bytes[0] = NEWEST_CLUSTER_VERSION + 1;
     expect(codeOf(bytes)).toBe("command_version");
     expect(() => decodeEnvelope(bytes)).toThrow(/newer release/);
   });
@@ -260,7 +261,7 @@ describe("decoding unusual bytes", () => {
     const mutation = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-        bytes[0] = NEWEST_VERSION;
+        bytes[0] = NEWEST_CLUSTER_VERSION;
         expect(allowed).toContain(codeOf(bytes));
       }),
       { numRuns: 500 },

@@ -32,7 +32,6 @@ describe("the clock that keeps log time", () => {
       uptimeMs: () => own.monotonicMs() + uptimeGainMs,
       applied: () => log,
       isReadyLeader: () => isReadyLeader,
-      hasCalendar: () => true,
       setBackMs: () => setBackMs,
       onJump: (jumpMs) => jumps.push(jumpMs),
     });
@@ -257,7 +256,6 @@ class Trio {
       clock: own,
       uptimeMs: () => own.monotonicMs(),
       applied: () => ({ ...newLog(), timeMs: this.logMs }),
-      hasCalendar: () => true,
       setBackMs: () => 0,
       isReadyLeader: () => this.leader === at,
       onJump: () => undefined,

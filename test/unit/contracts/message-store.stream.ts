@@ -10,7 +10,6 @@ import {
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.js";
 import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
-import { formatsWith } from "../../support/formats.js";
 
 export const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 
@@ -126,7 +125,6 @@ export const policy = ({
   cutoffOf: (ageMs) => nowMs - ageMs,
   bytesMax: 1e12,
   topic: () => FOREVER,
-  formats: formatsWith(),
   ...parts,
 });
 
@@ -146,7 +144,7 @@ export async function rewriteAll(
       freeSpaceBytes: 1e12,
       bytesMax: 0,
       atCheckpoint,
-      formats: formatsWith(),
+      mayCompress: false,
       ...limits,
     });
     total += writtenBytes;

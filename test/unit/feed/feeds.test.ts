@@ -1,11 +1,12 @@
 /** Tests how a member handles edges that are broken, or belong to another release or cluster. The simulator has no such edges. */
+
 import { describe, expect, it } from "vitest";
 import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Replica } from "../../../src/replica/applying/replica.js";
 import { Feeds } from "../../../src/replica/feed/feeds.js";
 import { FEED_VERSION, type Hello } from "../../../src/replica/feed/protocol.js";
-import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
@@ -16,7 +17,7 @@ const HELLO: Hello = {
   kind: "hello",
   feedVersion: FEED_VERSION,
   name: "edge-a",
-  behaviour: EDGES_SINCE,
+  behaviour: OLDEST_SERVING_VERSION,
   streamTag: "abcd",
   index: 1,
   term: 1,
@@ -33,7 +34,7 @@ function proposalOf(payload: Uint8Array): readonly Uint8Array[] {
 }
 
 /** A member whose log has one entry, of term 1. */
-function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
+function member(behaviour = OLDEST_SERVING_VERSION, value = new Uint8Array(1)) {
   const driver = new Driver();
   driver.apply(
     { kind: "genesis", streamTag: "abcd" },
@@ -105,7 +106,7 @@ describe("an edge's opening handshake with a member", () => {
   });
 
   it.each([
-    ["an older release", { behaviour: EDGES_SINCE - 1 }, "edge_too_old", "upgrade it"],
+    ["an older release", { behaviour: OLDEST_SERVING_VERSION - 1 }, "edge_too_old", "upgrade it"],
     ["a newer release", { feedVersion: FEED_VERSION + 1 }, "member_too_old", "upgrade the members first"],
     ["another stream", { streamTag: "wxyz" }, "history_differs", "start the edge again"],
     ["an entry beyond the log", { index: 2 }, "history_differs", "start the edge again"],
@@ -119,7 +120,7 @@ describe("an edge's opening handshake with a member", () => {
   });
 
   it("is rejected with member_unfit while the cluster's upgrade is not finished", async () => {
-    const edge = await member(EDGES_SINCE - 1).greeted();
+    const edge = await member(OLDEST_SERVING_VERSION - 1).greeted();
     expect(edge.notices).toMatchObject([{ code: "member_unfit", text: expect.stringContaining("finish") }]);
   });
 
@@ -220,7 +221,7 @@ describe("an edge that is behind", () => {
   });
 
   it("gets a longer silence timeout only while it loads a large state", async () => {
-    const { clock, greeted } = member(EDGES_SINCE, new Uint8Array(10 * 1024 ** 2));
+    const { clock, greeted } = member(OLDEST_SERVING_VERSION, new Uint8Array(10 * 1024 ** 2));
     const edge = await greeted(NEW);
     await edge.tell({ kind: "beat", index: 0, facts: FACTS });
     clock.advance(19 * LIMITS.beatMs);

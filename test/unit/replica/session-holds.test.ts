@@ -3,7 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
 import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
-import { HISTORY_SINCE, NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { change, deny, grant, loginOf, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -90,7 +93,7 @@ describe("the protection of a persistent session's undelivered messages from ret
 
   it("also covers the history that it requested", async () => {
     const story = new Story();
-    story.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
+    story.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
     story.publish("a", "a", "b", "a");
     const { session, epoch } = story.open("one");
     const subscriptions = [optionsOf({ filter: "a" }), optionsOf({ filter: "b", qos: 0 })];

@@ -7,7 +7,6 @@ import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import { Replica } from "../../../src/replica/applying/replica.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 
@@ -67,7 +66,6 @@ it("after a snapshot has failed at a damaged file, the next attempt does not hol
   const outcome = await member.repairs.repair(name, {
     sources: [(query) => peer.repairs.blocks(query)],
     givesUp: [],
-    formats: formatsWith({}),
     freeSpaceBytes: 1e9,
     atCheckpoint: (work) => member.replica.atCheckpoint(work),
   });

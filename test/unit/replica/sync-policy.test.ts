@@ -3,6 +3,7 @@ import { EntryKind } from "../../../cluster/base/types.js";
 import type { Durability } from "../../../cluster/log/segment-file.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { SyncPolicy, type SyncPolicyOptions } from "../../../src/replica/durability/sync-policy.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -15,12 +16,14 @@ const reading = (topic = "room", body = "{}"): Command =>
 
 function setUp(durability: Durability = "acked", options: Partial<SyncPolicyOptions> = {}) {
   const driver = new Driver();
-  driver.apply({ kind: "genesis", streamTag: "test" }, { kind: "adopt-behaviour", clusterVersion: 9 });
+  driver.apply(
+    { kind: "genesis", streamTag: "test" },
+    { kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION },
+  );
   const clock = new ManualClock();
   const sync = vi.fn(async () => undefined);
   const policy = new SyncPolicy({
     log: { deferred: { durability, sync, mayHaveLostEntries: () => false, acceptLoss: vi.fn() } },
-    clusterVersionMax: 9,
     clock,
     machine: () => driver.machine,
     isOnlyMember: () => true,
@@ -44,7 +47,6 @@ function setUp(durability: Durability = "acked", options: Partial<SyncPolicyOpti
 it.each<[string, Partial<SyncPolicyOptions>, string[]]>([
   ["a single node", {}, ["now", "deferred", "deferred"]],
   ["a cluster", { isOnlyMember: () => false }, ["now", "now", "never"]],
-  ["a node that may be rolled back", { clusterVersionMax: 8 }, ["now", "now", "never"]],
   ["a starting node", { isStarting: () => true }, ["now", "now", "now"]],
   ["a node with an edge", { hasEdges: () => true }, ["now", "now", "deferred"]],
 ])(

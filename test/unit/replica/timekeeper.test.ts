@@ -36,8 +36,7 @@ beforeEach(() => {
   clock = new LogClock({
     clock: own,
     uptimeMs: () => own.monotonicMs(),
-    applied: () => ({ timeMs: appliedMs, lagMs: 0, clusterVersion: 7, delays: { nextNumber: 1 } }),
-    hasCalendar: () => false,
+    applied: () => ({ timeMs: appliedMs, lagMs: 0, delays: { nextNumber: 1 } }),
     setBackMs: () => 0,
     isReadyLeader: () => isReadyLeader,
     onJump: () => undefined,

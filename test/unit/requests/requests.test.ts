@@ -3,7 +3,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { RecentReplies } from "../../../src/services/requests/recent-replies.js";
 import { Requests } from "../../../src/services/requests/requests.js";
-import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { replyCommand } from "../../../src/state-machine/command.js";
 import { call, said } from "../../integration/requests/stage.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
@@ -71,7 +71,7 @@ describe("the cache of recent replies", () => {
 });
 
 describe("requests over HTTP, with a fake broker", () => {
-  async function hosted(behaviour = REQUESTS_SINCE) {
+  async function hosted(behaviour = OLDEST_SERVING_VERSION) {
     const broker = new HttpTestBroker(undefined, behaviour);
     const clock = new ManualClock();
     const requests = new Requests(broker, clock);
@@ -81,7 +81,7 @@ describe("requests over HTTP, with a fake broker", () => {
   }
 
   it("requests and replies are rejected until all members support them", async () => {
-    const { broker, host } = await hosted(REQUESTS_SINCE - 1);
+    const { broker, host } = await hosted(OLDEST_SERVING_VERSION - 1);
     expect(await said(call(host, "now"))).toBe("503 upgrade_pending");
     expect(broker.commands).toEqual([]);
     expect(broker.machine.supports(REPLY)).toBe(false);

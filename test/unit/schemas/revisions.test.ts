@@ -58,7 +58,6 @@ class Node {
       propose: (payload) => network.push(payload) > 0,
       isLeader: () => false,
       isAlone: () => false,
-      hasDeadlines: () => true,
       publishSeconds: { observe: () => undefined },
       limits: { ...LIMITS, submitTimeoutMs: TIMEOUT_MS },
     });

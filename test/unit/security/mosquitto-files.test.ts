@@ -6,7 +6,12 @@ const HASH = HASHES["2.0"];
 const passwords = `a:${HASH}\n`;
 
 const changesOfMosquitto = (files: MosquittoFiles, hasGrants = false) =>
-  importOfMosquitto(files, { hasGrants, users: [], entriesMax: 100 }).changes;
+  importOfMosquitto(files, {
+    hasGrants,
+    users: [],
+    deny: { admins: new Set(), denials: [], sharedGrants: [] },
+    entriesMax: 100,
+  }).changes;
 
 it("a password file may have a byte-order mark, CRLF, comments and extra spaces", () => {
   const text = `\ufeff# devices\r\n\r\n zoë b : ${HASH} \r\nc:${HASH}:note`;

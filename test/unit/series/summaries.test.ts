@@ -4,7 +4,6 @@ import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
 import { KINDS } from "../../../src/store/series/points.js";
 import { SUMMARY_SIZES } from "../../../src/store/summaries/summaries.js";
-import { formatsWith } from "../../support/formats.js";
 import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.js";
 import { DAY_MS, House, IMPORTED, localTimeIn, MINUTE_MS, type Question, timeProperty } from "./house.js";
 
@@ -299,7 +298,7 @@ it.each([true, false])(
       {
         freeSpaceBytes: 1e9,
         bytesMax: 0,
-        formats: formatsWith(),
+        mayCompress: false,
         atCheckpoint: async (work) => work(await store.sync()),
       },
     );

@@ -1,8 +1,9 @@
 /** Commands and a driver for the tests of alarms. */
-import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
+
 import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
+import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "./driver.js";
 import { TICK } from "./session-script.js";
@@ -47,7 +48,7 @@ export class Cluster extends Driver {
 
   constructor(...commands: Command[]) {
     super();
-    this.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE }, ...commands);
+    this.apply({ kind: "adopt-behaviour", clusterVersion: CORRECTIONS_SINCE }, ...commands);
   }
 
   override applyEnvelope(envelope: Parameters<Driver["applyEnvelope"]>[0]): Applied {

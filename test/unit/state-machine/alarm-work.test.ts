@@ -1,9 +1,10 @@
 /** Tests the CPU cost of alarms with many rules and many topics. */
+
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
-import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { countedPayload } from "../../support/counted-payload.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { holds } from "../fields/reference-scanner.js";
@@ -14,7 +15,7 @@ const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 it("200 alarm rules with a 'where' condition read a payload less than twice as often as one rule does", () => {
   const readsWith = (rules: number): number => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: CORRECTIONS_SINCE });
     for (let id = 0; id < rules; id += 1) {
       const settings = { ...SILENCE, where: ["model = Acurite", `id = ${id}`], when: "t > 8", forMs: 0 };
       driver.apply({ kind: "set-alarm", name: `hot${id}`, settings });
@@ -47,7 +48,7 @@ it("many alarm rules together raise the same alarms, in the same order, as when 
   fc.assert(
     fc.property(fc.tuple(wheres, wheres), value, value, (revisions, a, b) => {
       const driver = new Driver();
-      driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
+      driver.apply({ kind: "adopt-behaviour", clusterVersion: CORRECTIONS_SINCE });
       const text = `{"a":${a},"b":${b},"t":9}`;
       for (const [revision, rules] of revisions.entries()) {
         const filter = `radio${revision}`;

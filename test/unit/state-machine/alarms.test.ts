@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.js";
-import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
+import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
@@ -323,7 +323,7 @@ describe("an alarm rule", () => {
 
   it("is rejected before the cluster version that adds alarms, as are consumers and retention rules on $alarms", () => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE - 1 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: CORRECTIONS_SINCE - 1 });
     for (const command of [
       QUIET,
       put(driver.machine, "c", { filters: ["$alarms/#"] }),

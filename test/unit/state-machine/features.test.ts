@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { codeTable } from "../../../src/commands/code-table.js";
-import { ACTOR, envelopeVersionOf, NEWEST_VERSION } from "../../../src/commands/format.js";
+import { ACTOR } from "../../../src/commands/format.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
@@ -12,14 +12,26 @@ import { Driver } from "./driver.js";
 
 const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 2_000, seed: 1 });
 
+/** The kinds of command that release 1.3.0 has. This list never grows. */
+const KINDS_OF_VERSION_11 = new Set(
+  `ack admit-edge adopt-behaviour announce-clients bury cancel-delay change-access claim-push close-session
+  correct-dates count-downtime create-topic delay delete-consumer delete-topic displace-session
+  end-presence end-topics erase-letters fill fill-lanes forget-topic genesis hold-presence import log-out
+  measure-budgets mute-alarm node-down node-up open-session progress publish pull put-consumer receive
+  recur release release-presence remove-alarm remove-retention reply report-push restart-silences
+  restore-tokens revoke-tokens set-alarm set-retention set-share steer-job subscribe tick transaction
+  unsubscribe update-topic watch-topics`.split(/\s+/),
+);
+
 it("the codec's property tests generate every kind of command", () => {
   const tried = new Set(COMMANDS.map(rulesOf));
   expect(COMMAND_RULES.filter((rules) => !tried.has(rules)).map(({ codec }) => codec.code)).toEqual([]);
 });
 
 describe("the cluster version that a command needs", () => {
-  it("maps to the same version of the command envelope format as in earlier releases", () => {
-    expect([1, 2, 3, 4, 5, 6, 7].map(envelopeVersionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
+  it("is declared by every command that release 1.3.0 does not have", () => {
+    const undeclared = COMMANDS.filter((command) => rulesOf(command).since === undefined);
+    expect(undeclared.map(({ kind }) => kind).filter((kind) => !KINDS_OF_VERSION_11.has(kind))).toEqual([]);
   });
 
   it("is the first whose nodes can decode that command", () => {
@@ -28,10 +40,8 @@ describe("the cluster version that a command needs", () => {
       driver.apply({ kind: "adopt-behaviour", clusterVersion });
       for (const command of COMMANDS) {
         const version = encodeEnvelope(envelopeOf(command))[0]!;
-        expect(version).toBeLessThanOrEqual(NEWEST_VERSION);
-        expect(driver.machine.supports(command), command.kind).toBe(
-          version <= envelopeVersionOf(clusterVersion),
-        );
+        expect(version).toBeLessThanOrEqual(NEWEST_CLUSTER_VERSION);
+        expect(driver.machine.supports(command), command.kind).toBe(version <= clusterVersion);
       }
     }
   });

@@ -1,7 +1,7 @@
 /** Tests that alarms ignore readings that arrive out of order, and keep working when a device's clock is wrong. */
 import { describe, expect, it } from "vitest";
-import { LATE_READINGS_SINCE, RECENT_READINGS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
+import { LATE_READINGS_SINCE, RECENT_READINGS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import {
   Cluster,
   HOT,

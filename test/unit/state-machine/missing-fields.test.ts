@@ -1,8 +1,8 @@
 /** Tests that a field which disappears from a device's messages is listed as a problem, and can raise an alarm. */
 import { describe, expect, it } from "vitest";
 import { missingFieldProblems } from "../../../src/services/overview/health/missing-fields.js";
-import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
+import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, WARM } from "./alarm-script.js";
 import { close, open, willOf } from "./session-script.js";

@@ -1,7 +1,8 @@
 /** Tests persistent sessions that subscribe with history: the state of the replay, and the bytes of its command and record. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { HISTORY_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
@@ -20,7 +21,7 @@ function past(pastAfter: number, ...filters: string[]): Command {
 }
 
 /** Connects a client and publishes three messages. The one on "r" is retained. */
-function connected(clusterVersion = HISTORY_SINCE): Driver {
+function connected(clusterVersion = OLDEST_SERVING_VERSION): Driver {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion });
   driver.apply(
@@ -63,10 +64,10 @@ it("UNSUBSCRIBE removes a filter from a history replay, and the rest of the repl
 
 it("subscribing with history is rejected until both the cluster and the session's stored state have been upgraded", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
-  expect(connected(HISTORY_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
-  expect(connected(HISTORY_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
+  expect(connected(OLDEST_SERVING_VERSION - 1).machine.supports(past(0, "a"))).toBe(false);
+  expect(connected(OLDEST_SERVING_VERSION - 1).result(past(0, "a"))).toEqual(refusal);
   const driver = connected(2);
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   expect(driver.result(past(0, "a"))).toEqual(refusal);
   driver.apply(progress(1, 1, { inflight: { through: 0, exchanges: [] } }), past(0, "a"));
   expect(passes(driver)).toEqual(["a (0, 3]"]);

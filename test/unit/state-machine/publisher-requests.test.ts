@@ -1,7 +1,8 @@
 /** Tests the stored forms of the `publisher` permission, and of a subscription that asks for publishers. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { PUBLISHER_PERMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeSession } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
@@ -31,7 +32,7 @@ function connected(clusterVersion: number): Driver {
 it.each(Object.entries(COMMANDS))(
   "the %s command needs cluster version 10, and matches the golden bytes",
   (name, command) => {
-    const older = connected(PUBLISHER_PERMISSION_SINCE - 1);
+    const older = connected(OLDEST_SERVING_VERSION - 1);
     expect(older.machine.supports(command)).toBe(false);
     expect(older.result(command)).toEqual({ kind: "failed", code: "upgrade_pending" });
     const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [command] };
@@ -41,7 +42,7 @@ it.each(Object.entries(COMMANDS))(
 );
 
 it("a session's record keeps the request for publishers until the client subscribes without it", () => {
-  const driver = connected(PUBLISHER_PERMISSION_SINCE);
+  const driver = connected(OLDEST_SERVING_VERSION);
   const stored = (): Buffer => {
     driver.checkpoint();
     return Buffer.from(driver.records().find(({ key }) => key.startsWith("s/"))!.value);

@@ -1,8 +1,8 @@
 /** Tests that an alarm message gives the time of a reading that is old. */
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { READING_TIMES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command, LastReading } from "../../../src/state-machine/command.js";
+import { READING_TIMES_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, taken, WARM } from "./alarm-script.js";

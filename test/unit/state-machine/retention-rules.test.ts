@@ -1,8 +1,9 @@
 /** Tests retention rules in the state machine: validation, precedence, full disk quotas, and stored formats. */
+
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { RETENTION_RULES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -16,7 +17,7 @@ const FILL = publishOf("audit/a", "x".repeat(1_000));
 
 function setUp(...commands: Command[]) {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: RETENTION_RULES_SINCE }, ...commands);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION }, ...commands);
   const outcomes = (...more: Command[]): string =>
     driver
       .apply(...more)
@@ -32,7 +33,7 @@ function measured(usedBytes: number, addedBytes: number): Command {
 describe("a change to the retention rules", () => {
   it("is rejected before the cluster version that adds rules", () => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: RETENTION_RULES_SINCE - 1 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION - 1 });
     expect(driver.machine.supports(AUDIT)).toBe(false);
     expect(driver.result(AUDIT)).toMatchObject({ code: "upgrade_pending" });
   });

@@ -8,9 +8,9 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { SHARED_WINDOWS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied, SharedItem } from "../../../src/state-machine/effects.js";
+import { SHARED_WINDOWS_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";

@@ -12,7 +12,6 @@ import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.j
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
-import { formatsWith } from "../../support/formats.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
@@ -94,7 +93,7 @@ class Node {
     const topic: RetentionPolicy["topic"] = (id) =>
       this.deleted.has(id) ? null : (parts.topic?.(id) ?? FOREVER);
     await this.store.retain(policy({ ...parts, topic }));
-    const limits = { bytesMax: 1e12, formats: formatsWith({ compression }) };
+    const limits = { bytesMax: 1e12, mayCompress: compression };
     await rewriteAll(this.store, (mark) => this.commit(mark), limits);
   }
 

@@ -3,7 +3,6 @@ import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -101,7 +100,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
         store.append([stream.message(10 + (i % 20), { payload: cipher.update(Buffer.alloc(5_000)) })]);
     }
     await store.sync();
-    await rewriteAll(store, undefined, { formats: formatsWith({ compression }) });
+    await rewriteAll(store, undefined, { mayCompress: compression });
     await store.retain(limitedTo(1_000_000));
     expect(store.trimmedThrough({ ids: [10] })).toBeGreaterThan(0);
     expect(store.stats(THERMOMETER).messages).toBeGreaterThanOrEqual(readingsMin);

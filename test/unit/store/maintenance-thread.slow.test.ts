@@ -8,7 +8,6 @@ import { threadProgram } from "../../../src/base/runtime/package.js";
 import type { MaintenanceRunner } from "../../../src/store/maintenance.js";
 import { MaintenanceThread } from "../../../src/store/maintenance-thread.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.js";
 import { fleet } from "./packed-store.js";
 
@@ -36,8 +35,7 @@ async function filled(before?: (dir: string) => string) {
     readdirSync(pathOf(""))
       .sort()
       .map((name) => `${name} ${readFileSync(pathOf(name)).toString("base64")}`);
-  const pack = (more = {}) =>
-    rewriteAll(store, () => undefined, { formats: formatsWith({ compression: true }), ...more });
+  const pack = (more = {}) => rewriteAll(store, () => undefined, { mayCompress: true, ...more });
   return { store, deaths, files, pack, first: pathOf("000000000001.seg") };
 }
 
@@ -176,7 +174,7 @@ it("a large range of compressed messages is decompressed in a background thread,
   await store.open(EMPTY_MARK, topicOf);
   store.append(many);
   await store.sync();
-  await rewriteAll(store, () => undefined, { formats: formatsWith({ compression: true }) });
+  await rewriteAll(store, () => undefined, { mayCompress: true });
   expect((await readAll(store)).messages.map(show).join()).toBe(many.map(show).join());
   expect(deaths).toHaveLength(1);
 });

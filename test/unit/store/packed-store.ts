@@ -6,7 +6,6 @@ import type { BlockSource, Shortfall } from "../../../src/store/repairs.js";
 import type { RewritePolicy } from "../../../src/store/retention-store.js";
 import type { SegmentStoreOptions } from "../../../src/store/segment-parts.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, readAll, rewriteAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
 
@@ -72,7 +71,7 @@ export class PackedStore {
     const commit = (mark: StoreMark) => Object.assign(this, { mark });
     for (
       let rounds = 0;
-      (await rewriteAll(this.store, commit, { formats: formatsWith({ compression: true }), ...policy })) > 0;
+      (await rewriteAll(this.store, commit, { mayCompress: true, ...policy })) > 0;
       rounds += 1
     )
       expect(rounds).toBeLessThan(20);
@@ -103,7 +102,6 @@ export class PackedStore {
           await this.store.repairs!.repair(name, {
             sources,
             givesUp,
-            formats: formatsWith({ compression: true }),
             freeSpaceBytes: 1e9,
             atCheckpoint,
           })

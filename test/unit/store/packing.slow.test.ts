@@ -7,7 +7,6 @@ import type { TopicSelection } from "../../../src/store/message-store.js";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
-import { formatsWith } from "../../support/formats.js";
 import {
   FOREVER,
   PUBLISHERS,
@@ -241,7 +240,6 @@ it("a segment of incompressible pictures stays uncompressed, and large messages 
 });
 
 it.each([
-  ["before all members can read the format", { formats: formatsWith({ compression: false }) }],
   ["while the node is stopping", { isWanted: () => false }],
   ["without enough free space", { freeSpaceBytes: 1_000 }],
 ])("nothing is compressed %s, and no file is left behind", async (_, limits) => {

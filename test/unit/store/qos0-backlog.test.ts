@@ -5,7 +5,6 @@ import { type Disk, readWhole } from "../../../common/disk.js";
 import type { MessageStore } from "../../../src/store/message-store.js";
 import { decodeTrims } from "../../../src/store/messages/format/trims.js";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, policy, readAll, rewriteAll, Stream, show } from "../contracts/message-store.stream.js";
 import { opened } from "./store-on-disk.js";
@@ -24,7 +23,6 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
   return policy({
     bytesMax: 0,
     heldBytesMax,
-    formats: formatsWith({ compression: true, backlogFloors: true }),
     holds: async () => (_, holders) =>
       ({ sessions: 0, consumers: consumerAbove, lossless: Number.POSITIVE_INFINITY })[holders],
   });
@@ -163,20 +161,11 @@ it.each([
   expect(reads.bytes).toBeLessThan(payload.length);
 });
 
-it.each([
-  [1, false],
-  [4, true],
-])(
-  "the file that records removed messages is written in version %i when formats.backlogFloors is %s",
-  async (version, backlogFloors) => {
-    const disk = new SimulatedDisk();
-    const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
-    store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
-    await store.retain({
-      ...limits(undefined, 0),
-      formats: formatsWith({ compression: true, backlogFloors }),
-    });
-    const path = disk.paths().find((path) => path.endsWith(".trims"))!;
-    expect(decodeTrims(await readWhole(disk, path), path).version).toBe(version);
-  },
-);
+it("the file that records removed messages says that they had QoS 0", async () => {
+  const disk = new SimulatedDisk();
+  const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
+  store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
+  await store.retain(limits(undefined, 0));
+  const path = disk.paths().find((path) => path.endsWith(".trims"))!;
+  expect(decodeTrims(await readWhole(disk, path), path).backlogFloors).toEqual([[PICTURES, 0]]);
+});

@@ -5,7 +5,6 @@ import type { StoreMark } from "../../../src/store/message-store.js";
 import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -89,7 +88,6 @@ class Member {
     const kinds: string[] = [];
     for (const { name } of await this.find()) {
       const { kind } = await this.repairs.repair(name, {
-        formats: formatsWith(),
         sources,
         givesUp,
         freeSpaceBytes,

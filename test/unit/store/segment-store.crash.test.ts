@@ -5,7 +5,6 @@
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { type FaultKind, SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
@@ -63,7 +62,6 @@ class Life {
       if (isByAge ? isOld : true) this.mayBeTrimmed[id] = Math.max(this.mayBeTrimmed[id]!, message.position);
     }
     await this.store.retain({
-      formats: formatsWith(),
       cutoffOf: (age) => this.stream.timeMs - age,
       bytesMax,
       topic: (id) => (isByAge && id === topic ? { ...FOREVER, ageMs } : FOREVER),

@@ -9,7 +9,6 @@ import type { Random } from "../../../src/base/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
-import { formatsWith } from "../../support/formats.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -174,7 +173,6 @@ describe("retention keeps each topic's newest messages, and removes only those b
         cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax: 1e12,
         topic: limitsOf,
-        formats: formatsWith(),
       });
       if (round % 2 === 1)
         await rewriteAll(store, (committed) => {
@@ -235,7 +233,6 @@ describe("retention keeps the messages that a reader holds, or reports them as l
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
       const outcome = await store.retain({
-        formats: formatsWith(),
         cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax,
         heldBytesMax,

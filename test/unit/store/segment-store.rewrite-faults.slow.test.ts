@@ -5,7 +5,6 @@ import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
 import { SimFiles, systemError } from "../../sim/disks/sim-files.js";
 import { soundMount } from "../../sim/disks/sound-mount.js";
 import { Chance } from "../../sim/world/chance.js";
-import { formatsWith } from "../../support/formats.js";
 import {
   EMPTY_MARK,
   policy,
@@ -71,7 +70,7 @@ class Home {
       (mark) => {
         this.mark = mark;
       },
-      { formats: formatsWith({ compression: this.mayCompress }) },
+      { mayCompress: this.mayCompress },
     );
   }
 

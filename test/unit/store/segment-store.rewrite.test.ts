@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
-import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -84,7 +83,7 @@ describe("rewriting segment files to free the space of removed messages", () => 
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
     const { writtenBytes: written } = await store.rewrite({
-      formats: formatsWith(),
+      mayCompress: false,
       freeSpaceBytes: 1_000,
       bytesMax: 0,
       atCheckpoint,
@@ -237,19 +236,13 @@ describe("the store's byte limit", () => {
   });
 });
 
-it("many dropped segments are recorded as one range, once all members can read that format", async () => {
+it("many dropped segments are recorded as one range", async () => {
   const disk = new SimulatedDisk();
   const store = await opened(disk);
   const stream = new Stream();
   store.append(stream.batch(AUDIT));
-  const trimsBytesAfter = async (segments: number, sparseFiles: boolean): Promise<number | undefined> => {
-    store.append(Array.from({ length: segments }, () => stream.message(FLOOD, KILOBYTE)));
-    await store.retain(
-      policy({ bytesMax: 1_000, topic: protecting(AUDIT), formats: formatsWith({ sparseFiles }) }),
-    );
-    return store.files(await store.sync()).at(-1)?.bytes;
-  };
-  expect(await trimsBytesAfter(1_030, false)).toBeGreaterThan(8_000);
-  expect(await trimsBytesAfter(1, true)).toBe(64);
+  store.append(Array.from({ length: 1_030 }, () => stream.message(FLOOD, KILOBYTE)));
+  await store.retain(policy({ bytesMax: 1_000, topic: protecting(AUDIT) }));
+  expect(store.files(await store.sync()).at(-1)?.bytes).toBe(64);
   await expectWhole(await opened(disk.copy(), await store.sync()), stream);
 });

@@ -12,7 +12,6 @@ const TRIMS: Trims = {
     [5, 6],
     [9, 9],
   ],
-  version: 1,
 };
 
 /** Encodes `TRIMS` with another number at offset `at`, and a matching checksum. */
@@ -25,17 +24,21 @@ function with32(at: number, value: number): Buffer {
 
 const lost = [{ topicId: 1, after: 30, through: 40, messages: 2 }];
 
-test.each<Trims>([
-  TRIMS,
-  { ...TRIMS, version: 2 },
-  { ...TRIMS, version: 3, lost },
-  { ...TRIMS, version: 4, lost, backlogFloors: [[7, 250]] },
+const golden = (version: number): Buffer => readGolden("trims.txt").get(`v${version}`)!;
+
+test("the file that records removed messages is decoded from version 1", () => {
+  expect(decodeTrims(golden(1), PATH)).toEqual(TRIMS);
+});
+
+test.each<[number, Trims]>([
+  [2, TRIMS],
+  [3, { ...TRIMS, lost }],
+  [4, { ...TRIMS, lost, backlogFloors: [[7, 250]] }],
 ])(
-  "the file that records removed messages, in version $version, is encoded and decoded as in the golden file",
-  (trims) => {
-    const golden = readGolden("trims.txt").get(`v${trims.version}`)!;
-    expect(encodeTrims(trims)).toEqual(golden);
-    expect(decodeTrims(golden, PATH)).toEqual(trims);
+  "the file that records removed messages, in version %i, is encoded and decoded as in the golden file",
+  (version, trims) => {
+    expect(encodeTrims(trims)).toEqual(golden(version));
+    expect(decodeTrims(golden(version), PATH)).toEqual(trims);
   },
 );
 

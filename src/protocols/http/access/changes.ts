@@ -13,11 +13,7 @@ import {
 } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { settingsOf } from "../../../services/security/issuers.js";
-import {
-  DENY_RULES_SINCE,
-  REVOKED_TOKENS_SINCE,
-  SAFE_ACCESS_SINCE,
-} from "../../../state-machine/cluster-version.js";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
 
 /** The changes that carry out a request, and what its sender should know about them. */
 export interface Plan {
@@ -113,18 +109,11 @@ export function assertSupported(clusterVersion: number, since: number, features:
   );
 }
 
-export function assertDenyRulesSupported(clusterVersion: number): void {
-  assertSupported(clusterVersion, DENY_RULES_SINCE, "deny rules");
-}
-
 /**
- * Throws `invalid_request` for the first change that is not valid, and `upgrade_pending` if the changes add a
- * deny rule or an issuer's setting before the cluster supports it.
+ * Throws `invalid_request` for the first change that is not valid, and `upgrade_pending` if the changes add an
+ * issuer's setting before the cluster supports it.
  */
 export function assertApplicable(clusterVersion: number, changes: readonly AccessChange[]): void {
-  if (changes.some(({ op }) => op === "deny")) assertDenyRulesSupported(clusterVersion);
-  if (changes.some((one) => one.op === "set-issuer" && (forbidsDelayed(one) || revokerOf(one) !== "")))
-    assertSupported(clusterVersion, REVOKED_TOKENS_SINCE, "an issuer's --forbid-delayed and --revoker");
   if (changes.some((one) => one.op === "set-issuer" && settingsOf(one).sharedUsers))
     assertSupported(clusterVersion, SAFE_ACCESS_SINCE, "issuers with --shared-users");
   for (const change of changes) {

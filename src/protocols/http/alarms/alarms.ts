@@ -45,7 +45,7 @@ const LISTED_MAX = 100_000;
 
 const ALL = { tag: "alarms", requires: "admin" } as const;
 const ONE = { ...ALL, params: { name: z.string().describe("The name of the alarm rule.") } } as const;
-const CHANGE_ERRORS = ["alarm_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
+const CHANGE_ERRORS = ["alarm_not_found", ...WRITE_ERRORS] as const;
 
 const limit = (usual: number, most: number) =>
   z.int().min(0).max(most).default(usual).describe("The maximum number of topics to list per rule.");

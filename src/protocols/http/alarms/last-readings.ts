@@ -13,7 +13,6 @@ import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.
 import type { AlarmReading } from "../../../state-machine/alarms/commands.js";
 import { Criteria, isSameKind, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
 import { noValueWordOf, withWord } from "../../../state-machine/alarms/current-value.js";
-import { LATE_READINGS_SINCE, READING_TIMES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import { readingTimesOf } from "../../../state-machine/reading-times.js";
@@ -44,8 +43,7 @@ export async function collectLastReadings(
   const criteria = new Criteria(settings);
   const scanner = new FieldScanner(criteria.paths);
   const withoutMessage = where.length > 0 ? null : NO_READING;
-  const skipsLate = criteria.compares && broker.state.clusterVersion >= LATE_READINGS_SINCE;
-  const hasTimes = criteria.when !== null && broker.state.clusterVersion >= READING_TIMES_SINCE;
+  const hasTimes = criteria.when !== null;
   // A new `is missing` rule does not know which topics used to send its field. Existing rules on the same
   // field have recorded that.
   const related = criteria.detectsMissing ? rulesOfSameField(broker, criteria, where) : [];
@@ -70,7 +68,7 @@ export async function collectLastReadings(
     if (position === 0 && isWildcard(filter) && broker.topics.get(importedTopicOf(name)) !== undefined)
       continue;
     const last = topic && (await lastMessage(broker, topic));
-    const message = topic && last && skipsLate ? await currentReading(broker, topic, last) : last;
+    const message = topic && last && criteria.compares ? await currentReading(broker, topic, last) : last;
     const reading = message === undefined ? withoutMessage : read(message, watches?.get(name));
     if (reading === null && isWildcard(filter)) {
       passedOver += Number(where.length > 0);

@@ -9,13 +9,7 @@ import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
-import {
-  FULL_BACKLOGS_SINCE,
-  PRESETS_SINCE,
-  PUBLISHER_PERMISSION_SINCE,
-  SAFE_ACCESS_SINCE,
-  SET_ASIDE_SINCE,
-} from "../../../state-machine/cluster-version.js";
+import { FULL_BACKLOGS_SINCE, SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { ConsumerSettings } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,
@@ -29,15 +23,7 @@ import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-
 import { describeDestination, makeDestination, readDestination, urlOf } from "../../webhook/destination.js";
 import { START_FORMS, startSchema } from "../stream/start-position.js";
 import { bridgeFields } from "./bridge-fields.js";
-import {
-  GIVE_UP_SECONDS,
-  isEcho,
-  millisecondsOf,
-  retriesOf,
-  retryFields,
-  secondsSchema,
-  upTo,
-} from "./retries.js";
+import { isEcho, millisecondsOf, retriesOf, retryFields, secondsSchema, upTo } from "./retries.js";
 
 export { millisecondsOf, secondsSchema as seconds };
 
@@ -408,44 +394,14 @@ function destinationOf(before: string, given: Given): { destination: string; sec
 
 /**
  * Throws `upgrade_pending` if the request uses a consumer setting that not all cluster members support yet. A
- * member on an older release would silently ignore that setting when it delivers messages to a webhook or
- * bridge.
+ * member on an older release would silently ignore that setting.
  */
 export function assertSettingsSupported(clusterVersion: number, given: Given): void {
-  if (isSet(given.preset) && clusterVersion < PRESETS_SINCE)
-    throw new JangadaError(
-      "upgrade_pending",
-      `preset: it needs cluster version ${PRESETS_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or use a plain webhook`,
-    );
-  if (given.publisher && clusterVersion < PUBLISHER_PERMISSION_SINCE)
-    throw new JangadaError(
-      "upgrade_pending",
-      `publisher: it needs cluster version ${PUBLISHER_PERMISSION_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
-    );
   if (given.whenFull !== undefined && clusterVersion < FULL_BACKLOGS_SINCE)
     throw new JangadaError(
       "upgrade_pending",
       `whenFull: it needs cluster version ${FULL_BACKLOGS_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
     );
-  const asked = {
-    ...given,
-    giveUpSeconds: given.giveUpSeconds === GIVE_UP_SECONDS ? null : given.giveUpSeconds,
-  };
-  const field = (["headers", "maxRate", "giveUpSeconds"] as const).find((name) => isSet(asked[name]));
-  if (field !== undefined && clusterVersion < SET_ASIDE_SINCE)
-    throw new JangadaError(
-      "upgrade_pending",
-      `${field}: not every member is known to run a release that has this setting; upgrade or start the others, or leave it out`,
-    );
-}
-
-/**
- * Returns a consumer's settings in a form that every cluster member can decode. Until all members are
- * upgraded, this omits `hasOwnRetries`, the flag that says that the user set the retry options explicitly.
- */
-export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
-  const { hasOwnRetries: _flag, ...older } = settings;
-  return clusterVersion < SET_ASIDE_SINCE ? older : settings;
 }
 
 /**

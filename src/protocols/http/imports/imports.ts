@@ -126,7 +126,6 @@ export const importRoutes: readonly Route[] = [
       "too_many_topics",
       "retention_full",
       "rate_limited",
-      "upgrade_pending",
       ...WRITE_ERRORS,
     ],
     async handle({ params: { topic }, query, body, request }, context) {

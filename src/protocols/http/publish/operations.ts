@@ -108,7 +108,6 @@ export const PUBLISH: Operation = {
     "retained_full",
     "retention_full",
     "delayed_full",
-    "upgrade_pending",
     ...WRITE_ERRORS,
   ],
 };
@@ -179,7 +178,6 @@ export const REQUEST: Operation = {
     "invalid_payload",
     "too_many_topics",
     "retention_full",
-    "upgrade_pending",
     ...WRITE_ERRORS,
   ],
 };

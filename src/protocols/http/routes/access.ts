@@ -9,7 +9,6 @@ import { givenMemory } from "../../../base/runtime/given-memory.js";
 import { removedWithUsers } from "../../../services/retention/removals.js";
 import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.js";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
-import { DENY_RULES_SINCE } from "../../../state-machine/cluster-version.js";
 import { assertApplicable, describeAccessChange } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
 import { documentOf, documentSchema } from "../administration/document.js";
@@ -148,7 +147,7 @@ const documentRoutes: readonly Route[] = [
         .object({
           users: countSchema,
           grants: countSchema,
-          denyRules: countSchema.optional().describe("Omitted if the cluster's version has no deny rules."),
+          denyRules: countSchema,
           closed: closedFlag,
           differenceCount: countSchema.optional(),
           differences: z.array(differenceSchema).optional(),
@@ -162,11 +161,10 @@ const documentRoutes: readonly Route[] = [
       await systemScheduler.nextTurn();
       const [grant] = broker.state.access.grants();
       const [issuer] = broker.state.access.issuers();
-      const hasDenyRules = broker.state.clusterVersion >= DENY_RULES_SINCE;
       const { changes, differences, differenceCount } = importOfMosquitto(files, {
         hasGrants: (grant ?? issuer) !== undefined,
         users: Array.from(broker.state.access.users(), ({ name }) => name),
-        deny: hasDenyRules ? denyTargetOf(broker.state.access) : undefined,
+        deny: denyTargetOf(broker.state.access),
         entriesMax: documentEntriesMax(givenMemory(), context.spareHeapBytes?.()),
       });
       const countOf = (wanted: AccessChange["op"]): number =>
@@ -174,7 +172,7 @@ const documentRoutes: readonly Route[] = [
       return {
         users: countOf("set-user"),
         grants: countOf("grant"),
-        ...(hasDenyRules && { denyRules: countOf("deny") }),
+        denyRules: countOf("deny"),
         ...(differenceCount === 0 ? {} : { differences, differenceCount }),
         ...(await commitAccessChanges(context, request, isDryRun ? [] : changes)),
       };

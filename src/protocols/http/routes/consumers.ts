@@ -9,7 +9,6 @@ import { limits } from "../../../base/limits/limits.js";
 import { forecastRedrive } from "../../../services/queues/failed-jobs.js";
 import type { PutConsumerCommand } from "../../../state-machine/command.js";
 import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
-import { assertClusterSupportsBridge } from "../../bridge/destination.js";
 import { rotateSecret } from "../../webhook/destination.js";
 import { sendTestMessage } from "../../webhook/test-message.js";
 import { assertMet } from "../access/requirement.js";
@@ -29,7 +28,6 @@ import {
   replaceConsumerSettings,
   replacementWarnings,
   seconds,
-  storable,
   testDestination,
   testSchema,
   withWorkerList,
@@ -103,7 +101,7 @@ async function change<Made extends Change>(
         kind: "put-consumer",
         name,
         revision,
-        settings: storable(context.broker.state.clusterVersion, settings),
+        settings,
         seek,
         isPaused,
         redrives,
@@ -218,7 +216,6 @@ export const consumerRoutes: readonly Route[] = [
         if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
         const { settings, secret } = replaceConsumerSettings(name, before?.settings, body);
         audit.note(request, describeConsumerChange(body, settings));
-        assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
         assertUserPermissions(broker.state.access, settings);
         const isNew = before === undefined;
         const from = body.from ?? "latest";
@@ -253,7 +250,6 @@ export const consumerRoutes: readonly Route[] = [
       const made = await change(context, request, name, async (before) => {
         const { settings, secret } = patchConsumerSettings(name, existing(before, name).settings, body);
         audit.note(request, describeConsumerChange(body, settings));
-        assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
         // Check that the user on whose behalf the consumer runs may access its topics, but only if this
         // update sets that user or those topics. A consumer whose user has lost access can thus still be
         // paused or repositioned.

@@ -60,7 +60,7 @@ export const damageRoutes: readonly Route[] = [
       description: "The lost messages, which are now reported to readers as a gap.",
       body: damagedFile.pick({ messages: true, holes: true }).meta({ id: "GivenUp" }),
     },
-    errors: ["give_up_refused", "upgrade_pending", "no_leader"],
+    errors: ["give_up_refused", "no_leader"],
     handle({ body: { nodeId, path, messages }, request }, { audit, ofMember }) {
       audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
       // Declare the corrupt file's messages lost only if the request names this node. A load balancer may

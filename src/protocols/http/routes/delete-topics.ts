@@ -8,7 +8,6 @@ import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { removedWithPrefix, topicsWith } from "../../../services/retention/removals.js";
-import { ENDED_TOPIC_ERASURE_SINCE } from "../../../state-machine/cluster-version.js";
 import type { Command } from "../../../state-machine/command.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
@@ -67,8 +66,7 @@ export const deleteTopicsRoute: Route = route({
     const removes = await removedWithPrefix(broker, prefix, topics);
     const commands = topics.map(({ name }): Command => ({ kind: "delete-topic", topic: name }));
     // Matching topics that no longer exist may have left copies of their messages as dead letters.
-    if (broker.state.clusterVersion >= ENDED_TOPIC_ERASURE_SINCE)
-      commands.push({ kind: "erase-letters", prefix });
+    commands.push({ kind: "erase-letters", prefix });
     for (let done = 0; !preview && done < commands.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);
       try {

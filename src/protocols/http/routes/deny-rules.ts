@@ -2,7 +2,6 @@
 import * as z from "zod";
 import type { AccessChange } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { assertDenyRulesSupported } from "../access/changes.js";
 import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
 import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../administration/document.js";
 import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
@@ -48,7 +47,7 @@ export const denyRuleRoutes: readonly Route[] = [
       description: "The deny rules, one for each permission, whether they are new or already existed.",
       body: z.object({ deny: ruleList, warnings: warningList }).meta({ id: "AddedDenyRules" }),
     },
-    errors: ["upgrade_pending", ...WRITE_ERRORS],
+    errors: [...WRITE_ERRORS],
     async handle({ body: { to, rights, filter }, request }, context) {
       const deny = [...new Set(rights)].map((right) => ({ to, right, filter }));
       const changes = deny.map((rule): AccessChange => ({ ...rule, op: "deny" }));
@@ -73,10 +72,9 @@ export const denyRuleRoutes: readonly Route[] = [
       filter: z.string().min(1).describe("The filter, exactly as it is in the rule."),
     },
     response: NO_CONTENT,
-    errors: ["deny_rule_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["deny_rule_not_found", ...WRITE_ERRORS],
     async handle({ query: { to, rights, filter }, request }, context) {
-      const { access, clusterVersion } = context.broker.state;
-      assertDenyRulesSupported(clusterVersion);
+      const { access } = context.broker.state;
       const existing = grantRows(access.denialsTo(to));
       const removed = existing.filter((rule) => rule.filter === filter && rights.includes(rule.right));
       if (removed.length === 0)

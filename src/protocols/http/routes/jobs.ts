@@ -23,7 +23,7 @@ import { identityOf } from "../context.js";
 import { pageQuery } from "../request/query.js";
 import { type Route, route, WRITE_ERRORS } from "./route.js";
 
-const ACT_ERRORS = ["consumer_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
+const ACT_ERRORS = ["consumer_not_found", ...WRITE_ERRORS] as const;
 
 const jobParams = { ...consumerParams, ...jobIdParams };
 

@@ -10,7 +10,6 @@ import { ANONYMOUS_IDENTITY, type Identity, PERMISSIONS } from "../../../base/ac
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readCookie } from "../../../services/security/cookies.js";
-import { REVOCATIONS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { cookieName, cookieValue, setCookie } from "../access/headers.js";
 import { isAccessError } from "../access/requirement.js";
@@ -119,11 +118,10 @@ async function logIn(
 
 /** Revokes the request's cookie across the cluster, because a copy of it may exist. */
 async function logOut(context: HttpContext, { headers }: IncomingMessage): Promise<void> {
-  const { access, clusterVersion } = context.broker.state;
+  const { access } = context.broker.state;
   const identity = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
-  // There is nothing to revoke without a valid cookie. Also skip revoking it while some cluster members run a
-  // release that does not know the `log-out` command.
-  if (identity?.cookie === undefined || clusterVersion < REVOCATIONS_SINCE) return;
+  // There is nothing to revoke without a valid cookie.
+  if (identity?.cookie === undefined) return;
   const { user, cookie, expiresAtMs } = identity;
   if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(identity)) return;
   const result = await new Promise<CommandResult>((resolve) => {

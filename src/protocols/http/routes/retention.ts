@@ -149,7 +149,7 @@ export const retentionRoutes: readonly Route[] = [
     method: "PUT",
     summary: "Creates or replaces the retention rule for a topic filter",
     body: ruleBody,
-    errors: ["invalid_filter", "too_many_rules", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["invalid_filter", "too_many_rules", ...WRITE_ERRORS],
     handle: (call, context) =>
       carryOut(call, context, { kind: "set-retention", rule: ruleOf(call.query.filter, call.body) }),
   }),
@@ -160,7 +160,7 @@ export const retentionRoutes: readonly Route[] = [
     method: "DELETE",
     summary:
       "Removes a retention rule; its topics fall back to the next matching rule, or to the node's limits",
-    errors: ["invalid_filter", "rule_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["invalid_filter", "rule_not_found", ...WRITE_ERRORS],
     handle: (call, context) =>
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
   }),

@@ -16,9 +16,9 @@ import {
   restoreCommandOf,
   revokeCommandOf,
 } from "../../../services/security/revoke-tokens.js";
-import { CLOCK_LEADS_SINCE, REVOKED_TOKENS_SINCE } from "../../../state-machine/cluster-version.js";
+import { CLOCK_LEADS_SINCE } from "../../../state-machine/cluster-version.js";
 import { SINCE_RULE, sinceOf } from "../../replay-rules.js";
-import { assertSupported, quoteIfNeeded } from "../access/changes.js";
+import { quoteIfNeeded } from "../access/changes.js";
 import { accessError, assertMet, HOW_TO_REVOKE } from "../access/requirement.js";
 import { type HttpContext, identityOf, submitted } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
@@ -97,10 +97,6 @@ function assertMayRevoke(context: HttpContext, identity: Identity, issuer: strin
   assertMet(context.gate, identity, "revoker");
   if (!mayRevoke(context, identity, issuer))
     throw accessError(identity, `manage the revocations of ${JSON.stringify(issuer)}`, HOW_TO_REVOKE);
-}
-
-function assertRevocable({ broker }: HttpContext): void {
-  assertSupported(broker.state.clusterVersion, REVOKED_TOKENS_SINCE, "token revocations");
 }
 
 /** Throws if no token can match, because such a revocation would only seem to work. */
@@ -229,7 +225,7 @@ export const revocationRoutes: readonly Route[] = [
         "The revocation is in effect. A token with `iat` that is signed from now on works. For that, revoking a user takes up to two seconds.",
       body: revocationSchema,
     },
-    errors: ["issuer_not_found", "revocations_full", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["issuer_not_found", "revocations_full", ...WRITE_ERRORS],
     async handle({ body: { issuer, user, id, until, issuerTime }, request, reply }, context) {
       const { audit, broker, clock, gate, guard, warnings } = context;
       const warn = warnings.to(reply.raw);
@@ -238,7 +234,6 @@ export const revocationRoutes: readonly Route[] = [
       const ending = untilMs === 0 ? "" : ` until ${new Date(untilMs).toISOString()}`;
       audit.note(request, [`revoke ${describe(named)}${ending}`]);
       assertMayRevoke(context, await identityOf(context, request), issuer);
-      assertRevocable(context);
       assertCanMatch(context, named);
       // Another node may just have observed a token.
       await guard.catchUp();
@@ -271,13 +266,12 @@ export const revocationRoutes: readonly Route[] = [
       id: z.string().min(1).optional().describe(ID),
     },
     response: NO_CONTENT,
-    errors: ["revocation_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["revocation_not_found", ...WRITE_ERRORS],
     async handle({ query: { issuer, user, id }, request }, context) {
       const named = namedTokensOf(issuer, user, id);
       context.audit.note(request, [`restore ${describe(named)}`]);
       await context.guard.admit(request, (identity) => {
         assertMayRevoke(context, identity, issuer);
-        assertRevocable(context);
         return submitted(context, restoreCommandOf(named), identity);
       });
     },

@@ -9,8 +9,6 @@ import {
   LISTED_MAX,
   settingsOf,
 } from "../../../services/overview/clients/shares.js";
-import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
-import { assertSupported } from "../access/changes.js";
 import { maySeeGroup } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { requestPermissionsOf, submitAsAdmin } from "../context.js";
@@ -109,7 +107,7 @@ export const shareRoutes: readonly Route[] = [
       description: "The share name with its new settings.",
       body: shareSchema.extend({ previous: settingsSchema }).meta({ id: "ShareChange" }),
     },
-    errors: ["upgrade_pending", ...WRITE_ERRORS],
+    errors: [...WRITE_ERRORS],
     async handle({ query, body, request }, context) {
       const { name, filter } = parseName(query.name);
       const settings = { name, order: body.order, levels: body.levels ?? 0 };
@@ -118,7 +116,6 @@ export const shareRoutes: readonly Route[] = [
       context.audit.note(request, [`set share ${JSON.stringify({ name, ...body })}`]);
       await context.cluster.readBarrier();
       const { broker } = context;
-      assertSupported(broker.state.clusterVersion, ORDERED_SHARES_SINCE, "ordered shared subscriptions");
       const previous = settingsOf(broker.state, name);
       await submitAsAdmin(context, request, { kind: "set-share", ...settings });
       const groups = (await groupsByName(broker.state)).get(name) ?? [];

@@ -221,7 +221,6 @@ const ALL_ROUTES = {
     "outcome_unknown",
     "retained_full",
     "disk_full",
-    "upgrade_pending",
   ],
 } as const;
 

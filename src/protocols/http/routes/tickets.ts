@@ -4,10 +4,9 @@
  */
 import * as z from "zod";
 import type { Warn } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { TicketScope } from "../../../services/security/tickets.js";
-import { TICKETS_SINCE } from "../../../state-machine/cluster-version.js";
 import { presenceOf } from "../../presence-rules.js";
 import { SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
 import { assertMet } from "../access/requirement.js";
@@ -94,14 +93,8 @@ function sinceMsOf(since: string | number | undefined, nowMs: number, warn: Warn
 /**
  * Prepares the cluster to issue signed event stream URLs (tickets), by creating the signing key if there is
  * none yet.
- *
- * Throws `upgrade_pending` while any member runs a release without tickets. A browser that opened such a URL
- * at that member would get an error, and its `EventSource` would never reconnect.
  */
 async function prepareCluster(context: HttpContext): Promise<void> {
-  const { broker, guard } = context;
-  if (broker.state.clusterVersion < TICKETS_SINCE) await guard.catchUp();
-  if (broker.state.clusterVersion < TICKETS_SINCE) throw new JangadaError("upgrade_pending");
   const changes = signingKeyChanges(context);
   if (changes.length > 0) await submitted(context, { kind: "change-access", changes });
 }
@@ -128,7 +121,7 @@ export const ticketRoute = route({
       })
       .meta({ id: "Ticket" }),
   },
-  errors: ["invalid_topic", "invalid_filter", "too_many_subscriptions", "upgrade_pending", ...WRITE_ERRORS],
+  errors: ["invalid_topic", "invalid_filter", "too_many_subscriptions", ...WRITE_ERRORS],
   async handle({ body, request, reply }, context) {
     const { gate, guard } = context;
     reply.header("Cache-Control", "no-store");

@@ -2,7 +2,6 @@
 import * as z from "zod";
 import { LISTED_MAX } from "../../../services/overview/clients/shares.js";
 import { READABLE_PARTS } from "../../../services/shares/group-status.js";
-import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
 import { SHARE_ORDERS } from "../../../state-machine/shared-subscriptions/commands.js";
 import { END_REASONS } from "../../../state-machine/shared-subscriptions/shared-group.js";
 import { timestamp } from "../message/envelope.js";
@@ -102,11 +101,9 @@ export const groupSchema = z
     ),
     dead: count.describe("The number of dead letters that have not been redriven or discarded."),
     deadTopic: z.string().describe("The topic of the group's dead letters."),
-    drops: dropsSchema
-      .nullable()
-      .describe(
-        `The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version ${ORDERED_SHARES_SINCE}, where counting starts.`,
-      ),
+    drops: dropsSchema.describe(
+      "The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked.",
+    ),
   })
   .meta({ id: "ShareGroup" });
 

@@ -5,10 +5,9 @@
 
 import * as z from "zod";
 import type { Identity, Permission } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
-import { PINS_SINCE } from "../../../state-machine/cluster-version.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { accessError } from "../access/requirement.js";
 import { identityOf, submitted } from "../context.js";
@@ -56,14 +55,13 @@ export const pinRoutes: readonly Route[] = [
     summary: "Replaces the caller's pinned charts",
     body: z.strictObject({ pins }).meta({ id: "NewPins" }),
     response: NO_CONTENT,
-    errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
+    errors: ["too_many_topics", "retained_full", ...WRITE_ERRORS],
     async handle({ body, request }, context) {
       const identity = await identityOf(context, request);
       // Reject anonymous clients. Pinned dashboard charts are stored per user name, so all anonymous clients
       // would overwrite the same list.
       if (identity.user === "" && !context.gate.isOpen) throw accessError(identity, "keep pins on the node");
       assertNotDenied(context.gate, identity, "write");
-      if (context.broker.state.clusterVersion < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));
       if (payload.length > BYTES_MAX) throw invalid(`all pins together have at most ${BYTES_MAX} bytes`);
       await withinRate(context, identity, 1, payload.length);

@@ -319,7 +319,6 @@ export const retainedRoutes: readonly Route[] = [
       "too_many_topics",
       "retained_full",
       "retention_full",
-      "upgrade_pending",
       ...WRITE_ERRORS,
     ],
     assertPermissions: (request, { guard, gate }) =>

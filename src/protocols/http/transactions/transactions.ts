@@ -157,7 +157,6 @@ export const transactionRoute: Route = route({
     "retained_full",
     "retention_full",
     "delayed_full",
-    "upgrade_pending",
     ...WRITE_ERRORS,
   ],
   async assertPermissions(request, context) {

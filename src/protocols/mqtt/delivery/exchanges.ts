@@ -4,7 +4,6 @@
  */
 
 import { limits } from "../../../base/limits/limits.js";
-import { INFLIGHT_TABLE_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PacketRefused } from "../packets/refusal.js";
@@ -102,8 +101,8 @@ export class Exchanges {
    * Whether this session can save the packet identifiers of its unacknowledged messages in the replicated
    * state, for use after a reconnect.
    *
-   * Older releases cannot, so this is false until every node is upgraded. It then stays false until any
-   * messages left unacknowledged from before the upgrade have been resent.
+   * It is false for a session that was stored before cluster version 3, until the messages that it had left
+   * unacknowledged have been resent.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
@@ -111,14 +110,10 @@ export class Exchanges {
 
   /**
    * Starts storing this session's in-flight QoS 1 and 2 messages in the replicated state, beginning with
-   * those in flight now. Does nothing if the cluster version is too old for that.
+   * those in flight now.
    */
   startInflightTable(): void {
-    if (
-      this.reporter.hasInflightTable ||
-      this.#options.context.broker.state.clusterVersion < INFLIGHT_TABLE_SINCE
-    )
-      return;
+    if (this.reporter.hasInflightTable) return;
     this.reporter.hasInflightTable = true;
     for (const source of [LIVE, ...this.#table.openBySource().keys()])
       this.persist(this.reporter.progressOf(source));
@@ -129,7 +124,7 @@ export class Exchanges {
    * those messages after a reconnect. It covers the messages that `progress` tracks, such as those of one
    * shared subscription. Sending to the client pauses until the commit.
    *
-   * Returns false if this session cannot save them yet, for example because some node runs an older release.
+   * Returns false if this session cannot save them yet (see `hasInflightTable`).
    */
   persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {

@@ -6,7 +6,7 @@
  * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
 import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { DROPS_SINCE, STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
@@ -138,10 +138,7 @@ export class Reporter implements ProgressReporter {
   }
 
   noteDrop(source: number, drop: Drop): void {
-    const { session, context } = this.#options;
-    const isReplicated = session.isPersistent || source !== LIVE;
-    if (isReplicated && context.broker.state.clusterVersion >= DROPS_SINCE)
-      this.progressOf(source).dropped(drop);
+    if (this.#options.session.isPersistent || source !== LIVE) this.progressOf(source).dropped(drop);
   }
 
   track(progress: SourceProgress): SourceProgress {

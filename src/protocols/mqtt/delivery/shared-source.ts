@@ -137,7 +137,7 @@ export class SharedSource {
     }
     // Tell the cluster promptly how many shared-subscription messages this client can take. Until then, a new
     // subscriber is assigned only one.
-    if (this.#windows.areInForce && session.membershipCount > 0) reporter.soon();
+    if (session.membershipCount > 0) reporter.soon();
   }
 
   add(items: readonly SharedItem[], ownTurns: number): void {
@@ -309,7 +309,7 @@ export class SharedSource {
    */
   #leave(share: SharedSubscriptionState): void {
     this.#keep(share, share.waiting.filter(isTracked));
-    if (!this.#windows.areInForce || share.isReturning || share.waiting.every(({ again }) => again)) return;
+    if (share.isReturning || share.waiting.every(({ again }) => again)) return;
     this.#returnUnsent(share);
   }
 

@@ -12,7 +12,7 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { SHARED_WINDOWS_SINCE, STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import type { SharedMembership } from "../../../state-machine/sessions/session-view.js";
 import { currentSession, type DeliveryOptions } from "./context.js";
@@ -166,14 +166,6 @@ export class SharedSubscriptionWindows {
     this.#options = options;
   }
 
-  /**
-   * Whether the cluster version supports flow control windows for shared subscriptions. It is false while a
-   * node runs an older release.
-   */
-  get areInForce(): boolean {
-    return this.#options.context.broker.state.clusterVersion >= SHARED_WINDOWS_SINCE;
-  }
-
   of(source: number): SharedSubscriptionWindow {
     let window = this.#bySource.get(source);
     if (window === undefined) {
@@ -238,10 +230,9 @@ export class SharedSubscriptionWindows {
     const entries: SessionProgress[] = [];
     const session = currentSession(this.#options);
     this.#reported = this.#returning.size === 0 ? NONE : [...this.#returning.keys()];
-    const leaving =
-      this.#isClosed && this.areInForce
-        ? (session?.memberships ?? []).map(({ source }) => source)
-        : this.#reported;
+    const leaving = this.#isClosed
+      ? (session?.memberships ?? []).map(({ source }) => source)
+      : this.#reported;
     for (const source of leaving) {
       const begun = (open.get(source) ?? []).map(({ position }) => position);
       entries.push({ ...this.#entry(source, 0), begun });
@@ -257,8 +248,7 @@ export class SharedSubscriptionWindows {
       window.beforeReport(this.#sizeMaxOf(source));
       if (!differs(membership, window)) {
         if (window.isIdle && window.size <= SIZE_MAX) this.#active.delete(source);
-      } else if (this.areInForce && !this.#returning.has(source))
-        entries.push(this.#entry(source, window.size));
+      } else if (!this.#returning.has(source)) entries.push(this.#entry(source, window.size));
     }
     return entries;
   }

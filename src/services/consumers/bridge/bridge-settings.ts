@@ -88,14 +88,6 @@ export function readBridge(destination: string): BridgeSettings {
   return { ...VERSION_7_DEFAULTS, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
 }
 
-/** Returns the name of a setting in use that members older than cluster version 7 would ignore, if any. */
-export function findVersion7Setting(settings: BridgeSettings): string | undefined {
-  if (settings.mappings.some(({ outage }) => outage === "drop")) return "outage";
-  return (Object.keys(VERSION_7_DEFAULTS) as (keyof Version7Settings)[]).find(
-    (name) => settings[name] !== VERSION_7_DEFAULTS[name],
-  );
-}
-
 /** Returns the topic on which the bridge publishes its connection state. Both brokers use the same topic. */
 export function notificationTopicOf({ notificationTopic, clientId }: BridgeSettings): string {
   return notificationTopic || `$SYS/broker/connection/${clientId}/state`;

@@ -3,7 +3,6 @@
  * The connection itself (`BridgeLink`) publishes the state at the remote broker.
  */
 
-import { PUBLISHERS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { submit } from "../../queues/parts.js";
@@ -87,7 +86,7 @@ export class Notifier {
         topic,
         message: messageOf(isUp),
         autoCreate: true,
-        ...(parts.broker.state.clusterVersion >= PUBLISHERS_SINCE && { isStateReport: true }),
+        isStateReport: true,
       });
       if (result.kind === "failed") await beforeRetry(parts);
       else if (this.#pending.get(topic) === notice) this.#pending.delete(topic);

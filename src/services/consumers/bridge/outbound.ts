@@ -382,8 +382,7 @@ export class Outbound {
   #onRefusal(taken: ActiveJob, reason: string, isCertain: boolean): void {
     const { lease, lane } = taken;
     const consumer = this.#parts.consumer();
-    const canRetry = !isCertain && consumer?.setsAside === true;
-    if (!canRetry || this.#refusals.refused({ number: lease.number, lane })) {
+    if (isCertain || consumer === undefined || this.#refusals.refused({ number: lease.number, lane })) {
       this.#finish(taken, "dead", reason);
       return;
     }

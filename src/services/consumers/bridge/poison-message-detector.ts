@@ -100,7 +100,7 @@ export class PoisonMessageDetector {
       return ackOf(lease, "dead", reason);
     }
     const isEarly = this.#topics.has(lane) && suspect.ends >= ENDS_MIN;
-    if (!consumer.setsAside || !(wasProbed || isEarly)) return null;
+    if (!wasProbed && !isEarly) return null;
     suspect.untilProbe = wasProbed ? 1 : Math.max(1, suspect.untilProbe);
     return { ...ackOf(lease, "failed", reason), afterMs: isEarly ? limits.bridgePauseMsMax : null };
   }

@@ -2,7 +2,6 @@
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { StateQueries } from "../../../replica/broker.js";
-import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
 import {
   connectedWorkers,
@@ -15,7 +14,7 @@ import {
 /** The most groups that are listed for one name, and the most workers for one group. */
 export const LISTED_MAX = 100;
 
-type ShareState = Pick<StateQueries, "shares" | "clusterVersion" | "calendar">;
+type ShareState = Pick<StateQueries, "shares" | "calendar">;
 type MayRead = (filter: string) => boolean;
 
 /** Returns the groups of each share name that is in use or has an order. */
@@ -59,7 +58,7 @@ export function describeShare(
   };
 }
 
-export function describeGroup({ clusterVersion, calendar }: ShareState, group: SharedGroupView) {
+export function describeGroup({ calendar }: ShareState, group: SharedGroupView) {
   const { filter, waiting, ended, outcomes } = group;
   const members = [...group.members.all()];
   const subscribed = members.filter(({ isSubscribed }) => isSubscribed);
@@ -91,7 +90,7 @@ export function describeGroup({ clusterVersion, calendar }: ShareState, group: S
     failing: outcomes.suspects.heldBack().length,
     dead: outcomes.dead?.counts.dead ?? 0,
     deadTopic: group.deadTopic,
-    drops: clusterVersion >= ORDERED_SHARES_SINCE ? { total: droppedBy(group), ...outcomes.dropped } : null,
+    drops: { total: droppedBy(group), ...outcomes.dropped },
   };
 }
 

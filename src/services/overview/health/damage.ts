@@ -60,7 +60,7 @@ export interface DamageControl {
   check(): void;
   /**
    * Permanently abandons a file's unreadable messages if there are at most `messagesMax`, and resolves with a
-   * description of them. Rejects with `give_up_refused` or `upgrade_pending`.
+   * description of them. Rejects with `give_up_refused`.
    */
   giveUp(path: string, messagesMax: number): Promise<Pick<DamagedFileRow, "messages" | "holes">>;
 }

@@ -15,8 +15,6 @@ import type { Verdicts } from "./login-service.js";
 import type { ServiceIdentity } from "./response.js";
 
 const RETRY_MS = 1_000;
-const OLD_MEMBER =
-  "the login service is not asked until every member of the cluster runs a release that knows login services; finish the upgrade";
 
 export class ServiceAuthenticator {
   readonly #verdicts: Verdicts;
@@ -88,7 +86,7 @@ export class ServiceAuthenticator {
   }
 
   #obstacle(code: string): JangadaError {
-    const detail = code === "upgrade_pending" ? OLD_MEMBER : `the login service is not in use yet (${code})`;
+    const detail = `the login service is not in use yet (${code})`;
     this.#log.warn(code, { code }, detail);
     return new JangadaError("not_ready", detail, { retryAfterSeconds: 5 });
   }

@@ -4,28 +4,12 @@
  */
 
 import { addsRule, problemOfChange } from "../../../base/access/check.js";
-import {
-  type AccessChange,
-  type AccessGrant,
-  adminGroupOf,
-  forbidsDelayed,
-  grantsClaimOf,
-  revokerOf,
-} from "../../../base/access/model.js";
+import type { AccessChange, AccessGrant } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import {
-  ACCESS_SINCE,
-  ADMIN_GROUPS_SINCE,
-  DENY_RULES_SINCE,
-  LOGIN_SERVICES_SINCE,
-  PUBLISHER_PERMISSION_SINCE,
-  REVOKED_TOKENS_SINCE,
-  SAFE_ACCESS_SINCE,
-  TOKEN_GRANTS_SINCE,
-} from "../../cluster-version.js";
+import { SAFE_ACCESS_SINCE } from "../../cluster-version.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
 import { restrictToPermissions } from "../../sessions/rules/subscription-commands.js";
 import type { SessionState } from "../../sessions/session-state.js";
@@ -87,28 +71,7 @@ function mayStayConnected(state: State, session: SessionState): boolean {
   return !hasLost && state.access.admits(session.identity);
 }
 
-export function sinceOfChanges(changes: readonly AccessChange[]): number {
-  if (changes.some(({ op }) => op === "deny" || op === "undeny")) return DENY_RULES_SINCE;
-  if (
-    changes.some(
-      (change) => change.op === "set-issuer" && (forbidsDelayed(change) || revokerOf(change) !== ""),
-    )
-  )
-    return REVOKED_TOKENS_SINCE;
-  if (changes.some((change) => "right" in change && change.right === "publisher"))
-    return PUBLISHER_PERMISSION_SINCE;
-  if (changes.some((change) => change.op === "set-issuer" && grantsClaimOf(change) !== ""))
-    return TOKEN_GRANTS_SINCE;
-  if (changes.some((change) => change.op === "set-issuer" && adminGroupOf(change) !== ""))
-    return ADMIN_GROUPS_SINCE;
-  return changes.some(({ op }) => op === "use-login-service") ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
-}
-
-function validateAccessChanges(
-  { access, clusterVersion }: State,
-  changes: readonly AccessChange[],
-): CommandResult | null {
-  if (clusterVersion < sinceOfChanges(changes)) return UPGRADE_PENDING;
+function validateAccessChanges({ access }: State, changes: readonly AccessChange[]): CommandResult | null {
   let added = 0;
   for (const change of changes) {
     const detail = problemOfChange(change);

@@ -7,12 +7,7 @@ import { addsRule } from "../../../base/access/check.js";
 import type { Identity } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import {
-  CLOCK_LEADS_SINCE,
-  REVOCATIONS_SINCE,
-  REVOKED_CERTIFICATES_SINCE,
-  REVOKED_TOKENS_SINCE,
-} from "../../cluster-version.js";
+import { CLOCK_LEADS_SINCE, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
 import {
@@ -25,7 +20,7 @@ import {
 } from "../codec.js";
 import type { AccessCommand } from "../commands.js";
 import { revocationCost } from "../revocation-records.js";
-import { applyChangeAccess, applyLogOut, isAddition, sinceOfChanges } from "./access-commands.js";
+import { applyChangeAccess, applyLogOut, isAddition } from "./access-commands.js";
 import {
   applyRestoreTokens,
   applyRevokeCertificates,
@@ -47,7 +42,6 @@ const END_REVOCATIONS =
 export const ACCESS = {
   commands: {
     "change-access": {
-      since: ({ changes }) => sinceOfChanges(changes),
       codec: CHANGE_ACCESS_CODEC,
       isAuthorized: isAdmin,
       growth: {
@@ -62,7 +56,6 @@ export const ACCESS = {
       apply: applyChangeAccess,
     },
     "log-out": {
-      since: () => REVOCATIONS_SINCE,
       codec: LOG_OUT_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -70,7 +63,6 @@ export const ACCESS = {
       apply: applyLogOut,
     },
     "revoke-tokens": {
-      since: () => REVOKED_TOKENS_SINCE,
       codec: REVOKE_TOKENS_CODEC,
       isAuthorized: ({ access }, identity, { revocation }) =>
         access.mayRevokeTokens(identity, revocation.issuer),

@@ -11,7 +11,7 @@ import {
 } from "../../../base/access/revocations.js";
 import { limits } from "../../../base/limits/limits.js";
 import { utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { REVOKED_CERTIFICATES_SINCE, REVOKED_TOKENS_SINCE } from "../../cluster-version.js";
+import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.js";
 import { identityIn } from "../../delays/delay-records.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { discardWill, displace, loseConnections } from "../../sessions/rules/session-lifecycle.js";
@@ -30,7 +30,6 @@ export function applyRevokeTokens(
   effects: EffectList,
 ): CommandResult {
   const { access } = state;
-  if (state.clusterVersion < REVOKED_TOKENS_SINCE) return UPGRADE_PENDING;
   const detail = problemOf(revocation);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   if (access.revocations.size >= limits.revocationsMax && access.revocations.get(revocation) === undefined)
@@ -106,11 +105,11 @@ function dueMsOf({ timeMs, dateMs }: State, { untilMs }: Revocation): number {
 }
 
 export function sinceOfRestore({ by }: RestoreTokensCommand): number {
-  return by === "serial" ? REVOKED_CERTIFICATES_SINCE : REVOKED_TOKENS_SINCE;
+  return by === "serial" ? REVOKED_CERTIFICATES_SINCE : OLDEST_SERVING_VERSION;
 }
 
 export function applyRestoreTokens(state: State, command: RestoreTokensCommand): CommandResult {
-  if (state.clusterVersion < sinceOfRestore(command)) return UPGRADE_PENDING;
+  if (command.by === "serial" && state.clusterVersion < REVOKED_CERTIFICATES_SINCE) return UPGRADE_PENDING;
   if (!state.revocationRecords.remove(command)) return { kind: "failed", code: "revocation_not_found" };
   state.access.advanceRevocations();
   state.accessRecords.touchRevision();

@@ -1,9 +1,7 @@
 /** Applies the commands that change alarm rules, and publishes alarm messages. */
 
-import { missingFieldOf } from "../../../base/fields/syntax.js";
 import { filterMatches, isStoredName, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE, MISSING_FIELDS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import { createMessage } from "../../message.js";
 import { BROKER_PUBLISHER } from "../../publisher.js";
 import type { State } from "../../state.js";
@@ -29,16 +27,7 @@ import { isSameSettings, problemOfAlarm } from "../criteria.js";
 const SENT_PER_ENVELOPE_MAX = 256;
 const ENCODER = new TextEncoder();
 
-/** Returns the lowest cluster version that supports an alarm rule. */
-export function sinceOfSet({ settings }: Pick<SetAlarmCommand, "settings">): number {
-  return missingFieldOf(settings.when) === null ? ALARMS_SINCE : MISSING_FIELDS_SINCE;
-}
-
-export function applySet(
-  { clusterVersion, alarms }: State,
-  { name, settings }: SetAlarmCommand,
-): CommandResult {
-  if (clusterVersion < sinceOfSet({ settings })) return UPGRADE_PENDING;
+export function applySet({ alarms }: State, { name, settings }: SetAlarmCommand): CommandResult {
   const detail = problemOfAlarm(name, settings);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   alarms.endFlapping();
@@ -53,7 +42,6 @@ export function withRule<Command extends { readonly name: string }>(
   apply: (state: State, rule: AlarmRule, command: Command) => CommandResult,
 ): (state: State, command: Command) => CommandResult {
   return (state, command) => {
-    if (state.clusterVersion < ALARMS_SINCE) return UPGRADE_PENDING;
     state.alarms.endFlapping();
     const rule = state.alarms.get(command.name);
     return rule === undefined ? { kind: "failed", code: "alarm_not_found" } : apply(state, rule, command);

@@ -1,7 +1,6 @@
 /** Declares the alarms feature: its commands, timers and metrics. */
 
-import { ALARMS_SINCE, READING_TIMES_SINCE, RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
-import { DONE, UPGRADE_PENDING } from "../../effects.js";
+import { DONE } from "../../effects.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH, type RefusalObserver } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";
 import type { AlarmsView } from "../alarms.js";
@@ -23,7 +22,6 @@ import {
   applySet,
   applyWatch,
   sendAlarms,
-  sinceOfSet,
   withRule,
 } from "./alarm-commands.js";
 import { SilenceRestarter } from "./silence-restarter.js";
@@ -39,7 +37,6 @@ const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
 };
 
 const MANAGED = {
-  since: () => ALARMS_SINCE,
   isAuthorized: isAdmin,
   growth: NO_GROWTH,
   outlivesDeadline: () => false,
@@ -53,15 +50,12 @@ export const ALARMS = {
   commands: {
     "set-alarm": {
       ...MANAGED,
-      since: sinceOfSet,
       codec: SET_ALARM_CODEC,
       growth: SET_GROWTH,
       apply: applySet,
     },
     "watch-topics": {
       ...MANAGED,
-      since: ({ readings }) =>
-        readings.some(({ takenMs }) => takenMs !== undefined) ? READING_TIMES_SINCE : ALARMS_SINCE,
       codec: WATCH_TOPICS_CODEC,
       // This command, which adds existing topics to an alarm rule, is checked for disk space but not for
       // memory. The memory was already reserved when the rule was created.
@@ -73,10 +67,8 @@ export const ALARMS = {
     "forget-topic": { ...MANAGED, codec: FORGET_TOPIC_CODEC, apply: withRule(applyForget) },
     "restart-silences": {
       ...MANAGED,
-      since: () => RESTARTED_SILENCES_SINCE,
       codec: RESTART_SILENCES_CODEC,
-      apply({ alarms, clusterVersion }, { users }) {
-        if (clusterVersion < RESTARTED_SILENCES_SINCE) return UPGRADE_PENDING;
+      apply({ alarms }, { users }) {
         for (const watch of silencesOf(alarms, users)) alarms.restartWait(watch);
         return DONE;
       },

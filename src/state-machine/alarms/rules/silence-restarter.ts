@@ -3,7 +3,6 @@
  * Rejected writes never reach the state machine, so it would conclude that the devices had stopped. This
  * submits commands that restart the alarms' timers for the affected users. It holds no replicated state.
  */
-import { RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
 import type { RefusalObserver } from "../../feature.js";
 import type { Needs } from "../../needs.js";
 import type { AlarmsView } from "../alarms.js";
@@ -17,7 +16,7 @@ const USERS_MAX = 1_000;
 /** The most topics with rejected writes that are remembered between two reviews. */
 const TOPICS_PER_REVIEW_MAX = 256;
 
-type View = () => { readonly alarms: AlarmsView; readonly clusterVersion: number };
+type View = () => { readonly alarms: AlarmsView };
 
 export class SilenceRestarter implements RefusalObserver {
   readonly #view: View;
@@ -68,8 +67,7 @@ export class SilenceRestarter implements RefusalObserver {
   }
 
   #restart(nowMs: number): void {
-    const { alarms, clusterVersion } = this.#view();
-    if (clusterVersion < RESTARTED_SILENCES_SINCE) return;
+    const { alarms } = this.#view();
     const periodsMs = silenceRules(alarms).map(({ settings }) => RESTART_AFTER_RATIO * settings.forMs);
     if (periodsMs.length === 0) return;
     this.#nextRestartMs = nowMs + Math.min(RESTART_PERIOD_MS_MAX, ...periodsMs);

@@ -1,15 +1,8 @@
 /** Applies the commands that manage consumers and their jobs. */
 
 import { limits } from "../../../base/limits/limits.js";
-import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
 import type { CommandActor } from "../../access/commands.js";
-import {
-  ALARMS_SINCE,
-  CONSUMERS_SINCE,
-  FULL_BACKLOGS_SINCE,
-  SET_ASIDE_SINCE,
-  UNCONFIRMED_SINCE,
-} from "../../cluster-version.js";
+import { FULL_BACKLOGS_SINCE, OLDEST_SERVING_VERSION } from "../../cluster-version.js";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.js";
 import { redriveLetters } from "../../dead-letters/steering.js";
 import { dropAt, gapBetween } from "../../drops.js";
@@ -94,7 +87,6 @@ export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
   return {
     ...rules,
     apply(state, command, effects, envelope) {
-      if (state.clusterVersion < rules.since(command)) return UPGRADE_PENDING;
       const consumer = state.consumers.byNumber(command.consumer);
       if (consumer === undefined) return NOT_FOUND;
       state.consumers.touch(consumer);
@@ -108,16 +100,12 @@ export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
   };
 }
 
-export function sinceOfPut({
-  settings: { filters, workers, hasOwnRetries, giveUpMs, dropsWhenFull },
-}: PutConsumerCommand): number {
-  if (dropsWhenFull) return FULL_BACKLOGS_SINCE;
-  if (filters.some((filter) => filter.startsWith(ALARMS_PREFIX))) return ALARMS_SINCE;
-  return (workers ?? hasOwnRetries ?? giveUpMs) === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE;
+export function sinceOfPut({ settings }: PutConsumerCommand): number {
+  return settings.dropsWhenFull ? FULL_BACKLOGS_SINCE : OLDEST_SERVING_VERSION;
 }
 
 export function applyPut(state: State, command: PutConsumerCommand): CommandResult {
-  if (state.clusterVersion < sinceOfPut(command)) return UPGRADE_PENDING;
+  if (command.settings.dropsWhenFull && state.clusterVersion < FULL_BACKLOGS_SINCE) return UPGRADE_PENDING;
   const { name, settings, revision, seek, isPaused, redrives } = command;
   const { consumers, head } = state;
   const detail = problemOfName(name) ?? problemOfSettings(settings);
@@ -172,10 +160,11 @@ export function applyDeleteConsumer({ consumers }: State, consumer: ConsumerStat
 }
 
 export function applyMarkBacklog(
-  { consumers }: State,
+  { clusterVersion, consumers }: State,
   consumer: ConsumerState,
   { isFull }: MarkBacklogCommand,
 ): CommandResult {
+  if (clusterVersion < FULL_BACKLOGS_SINCE) return UPGRADE_PENDING;
   consumers.setFull(consumer, isFull);
   return DONE;
 }
@@ -210,11 +199,6 @@ export function applyPull(
     denied,
   });
   return { kind: "leased", leases };
-}
-
-export function sinceOfAck({ acks }: AckCommand): number {
-  if (acks.some(({ outcome }) => outcome === "unconfirmed" || outcome === "unsent")) return UNCONFIRMED_SINCE;
-  return acks.some(({ outcome }) => outcome === "failed") ? SET_ASIDE_SINCE : CONSUMERS_SINCE;
 }
 
 export function applyAck(

@@ -5,15 +5,9 @@
 
 import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import {
-  CONSUMERS_SINCE,
-  ENDED_TOPIC_ERASURE_SINCE,
-  FAIR_QUOTAS_SINCE,
-  FULL_BACKLOGS_SINCE,
-  PUBLISHERS_SINCE,
-  SET_ASIDE_SINCE,
-} from "../../cluster-version.js";
+import { FULL_BACKLOGS_SINCE } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import {
   ACK_CODEC,
@@ -60,7 +54,6 @@ import {
   applyPut,
   applyReceive,
   applyReport,
-  sinceOfAck,
   sinceOfPut,
   withConsumer,
 } from "./consumer-commands.js";
@@ -84,7 +77,6 @@ export const CONSUMERS = {
       apply: applyPut,
     },
     "delete-consumer": withConsumer<DeleteConsumerCommand>({
-      since: () => CONSUMERS_SINCE,
       codec: DELETE_CONSUMER_CODEC,
       isAuthorized: isAdmin,
       growth: FREES_DISK,
@@ -92,7 +84,6 @@ export const CONSUMERS = {
       apply: applyDeleteConsumer,
     }),
     pull: withConsumer<PullCommand>({
-      since: () => CONSUMERS_SINCE,
       codec: PULL_CODEC,
       isAuthorized: mayWorkOnConsumer,
       growth: NO_GROWTH,
@@ -100,7 +91,6 @@ export const CONSUMERS = {
       apply: applyPull,
     }),
     ack: withConsumer<AckCommand>({
-      since: sinceOfAck,
       codec: ACK_CODEC,
       isAuthorized: mayWorkOnConsumer,
       growth: NO_GROWTH,
@@ -108,7 +98,6 @@ export const CONSUMERS = {
       apply: applyAck,
     }),
     fill: withConsumer<FillCommand>({
-      since: ({ asOf }) => (asOf === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE),
       codec: FILL_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -116,7 +105,6 @@ export const CONSUMERS = {
       apply: applyFill,
     }),
     "fill-lanes": withConsumer<FillLanesCommand>({
-      since: () => SET_ASIDE_SINCE,
       codec: FILL_LANES_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -124,7 +112,6 @@ export const CONSUMERS = {
       apply: applyFillLanes,
     }),
     "steer-job": withConsumer<SteerJobCommand>({
-      since: () => SET_ASIDE_SINCE,
       codec: STEER_JOB_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -132,7 +119,6 @@ export const CONSUMERS = {
       apply: applySteerJob,
     }),
     bury: withConsumer<BuryCommand>({
-      since: ({ letter }) => (letter?.publisher === undefined ? CONSUMERS_SINCE : PUBLISHERS_SINCE),
       codec: BURY_CODEC,
       isAuthorized: isAdmin,
       growth: BURY_GROWTH,
@@ -140,7 +126,6 @@ export const CONSUMERS = {
       apply: applyBury,
     }),
     receive: withConsumer<ReceiveCommand>({
-      since: ({ isStateReport }) => (isStateReport ? PUBLISHERS_SINCE : CONSUMERS_SINCE),
       codec: RECEIVE_CODEC,
       isAuthorized: isAdmin,
       growth: RECEIVE_GROWTH,
@@ -148,7 +133,6 @@ export const CONSUMERS = {
       apply: applyReceive,
     }),
     "claim-push": withConsumer<ClaimPushCommand>({
-      since: () => CONSUMERS_SINCE,
       codec: CLAIM_PUSH_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -156,7 +140,6 @@ export const CONSUMERS = {
       apply: applyClaim,
     }),
     "report-push": withConsumer<ReportPushCommand>({
-      since: () => CONSUMERS_SINCE,
       codec: REPORT_PUSH_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -172,7 +155,6 @@ export const CONSUMERS = {
       apply: applyMarkBacklog,
     }),
     "erase-letters": {
-      since: () => ENDED_TOPIC_ERASURE_SINCE,
       codec: ERASE_LETTERS_CODEC,
       isAuthorized: isAdmin,
       growth: FREES_DISK,

@@ -4,14 +4,7 @@
 
 import type { Identity } from "../../../base/access/model.js";
 import type { CommandActor } from "../../access/commands.js";
-import {
-  CORRECTIONS_SINCE,
-  DEADLINES_SINCE,
-  DELAYS_SINCE,
-  LATE_OCCURRENCES_SINCE,
-  SAFE_ACCESS_SINCE,
-  SCHEDULES_SINCE,
-} from "../../cluster-version.js";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../cluster-version.js";
 import {
   type CommandResult,
   DISPLACED,
@@ -23,6 +16,7 @@ import {
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import { clientPublisher } from "../../publisher.js";
+import { CORRECTIONS_SINCE, DEADLINES_SINCE, LATE_OCCURRENCES_SINCE } from "../../replay-rules.js";
 import type { Checked } from "../../schemas/commands.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
@@ -44,12 +38,8 @@ const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
 
 type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
-export function clusterVersionOfDelay({ schedule }: DelayCommand): number {
-  return schedule === undefined ? DELAYS_SINCE : SCHEDULES_SINCE;
-}
-
 export function clusterVersionOfCancel({ user }: CancelDelayCommand): number {
-  return user === undefined ? DELAYS_SINCE : SAFE_ACCESS_SINCE;
+  return user === undefined ? OLDEST_SERVING_VERSION : SAFE_ACCESS_SINCE;
 }
 
 /** Returns whether a client may create or cancel a delayed publish on `topic`. */
@@ -59,7 +49,6 @@ export function mayDelay({ access }: State, identity: Identity, topic: string, c
 }
 
 export function applyDelay(state: State, command: DelayWithActor, effects: EffectList): CommandResult {
-  if (state.clusterVersion < clusterVersionOfDelay(command)) return UPGRADE_PENDING;
   if (!acceptInOrder(state, command)) return DISPLACED;
   return withReceipt(state, command, effects, delay);
 }
@@ -139,7 +128,7 @@ export function applyCancelDelay(
   state: State,
   command: CancelDelayCommand & { readonly actor?: CommandActor },
 ): CommandResult {
-  if (state.clusterVersion < clusterVersionOfCancel(command)) return UPGRADE_PENDING;
+  if (command.user !== undefined && state.clusterVersion < SAFE_ACCESS_SINCE) return UPGRADE_PENDING;
   const { topic, key, user } = command;
   const identity = senderOf(command);
   const cancelled =

@@ -10,12 +10,11 @@ import {
   applyCancelDelay,
   applyDelay,
   clusterVersionOfCancel,
-  clusterVersionOfDelay,
   mayDelay,
   publishDue,
 } from "./delay-commands.js";
 import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
-import { applyRecur, clusterVersionOfRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
+import { applyRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
 
 interface DelayQueries {
   readonly delays: Pick<
@@ -45,7 +44,6 @@ const CANCEL_DELAYED = "Cancel delayed messages (`jangada delayed clear FILTER`,
 export const DELAYS = {
   commands: {
     delay: {
-      since: clusterVersionOfDelay,
       codec: DELAY_CODEC,
       isAuthorized: (state, identity, { topic, clientId }) => mayDelay(state, identity, topic, clientId),
       growth: DELAY_GROWTH,
@@ -63,7 +61,6 @@ export const DELAYS = {
       apply: applyCancelDelay,
     },
     recur: {
-      since: clusterVersionOfRecur,
       codec: RECUR_CODEC,
       isAuthorized: isAdmin,
       growth: RECUR_GROWTH,

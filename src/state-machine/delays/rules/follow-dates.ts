@@ -2,7 +2,7 @@
  * Reschedules delayed publishes after a clock correction. A publish that is due at a date follows the
  * corrected clock, and one that is due after a duration is unaffected.
  */
-import { MAJORITY_TIME_SINCE, WILDCARD_SCHEDULES_SINCE } from "../../cluster-version.js";
+import { MAJORITY_TIME_SINCE, WILDCARD_SCHEDULES_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";

@@ -2,13 +2,13 @@
  * Applies the command that publishes the messages of repeating schedules when they are due. The leader
  * proposes that command in src/services/schedules/schedule-keeper.ts.
  */
+
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import {
   LAST_OCCURRENCE_SINCE,
   LATE_OCCURRENCES_SINCE,
-  SCHEDULES_SINCE,
   WILDCARD_SCHEDULES_SINCE,
-} from "../../cluster-version.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+} from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";
 import { decodeBody } from "../delay-records.js";
@@ -33,17 +33,12 @@ interface PendingOccurrence {
   readonly followingMs: number;
 }
 
-export function clusterVersionOfRecur({ delaysThroughMs }: RecurCommand): number {
-  return delaysThroughMs === undefined ? SCHEDULES_SINCE : LATE_OCCURRENCES_SINCE;
-}
-
 /**
  * Publishes the messages of the repeating schedules that are due. After an outage, each schedule runs once.
  * From cluster version 8, they run in the order of their most recent missed runs. If one schedule opens a
  * valve and another closes it, the valve thus ends up as it would have without the outage.
  */
 export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
-  if (state.clusterVersion < clusterVersionOfRecur(command)) return UPGRADE_PENDING;
   const { delays } = state;
   const all = command.occurrences.flatMap((occurrence) => pendingOccurrenceOf(state, occurrence) ?? []);
   const isOrdered = state.clusterVersion >= LATE_OCCURRENCES_SINCE;

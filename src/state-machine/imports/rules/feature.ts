@@ -1,6 +1,5 @@
 /** Declares the feature for imported readings. They are stored in topics, so it has no state of its own. */
 import { importedTopicOf, isImportedTopic, liveTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { IMPORTS_SINCE } from "../../cluster-version.js";
 import type { EffectList } from "../../effects.js";
 import type { Feature } from "../../feature.js";
 import type { State } from "../../state.js";
@@ -12,7 +11,6 @@ import { applyImport, IMPORT_GROWTH } from "./import.js";
 export const IMPORTS = {
   commands: {
     import: {
-      since: () => IMPORTS_SINCE,
       codec: IMPORT_CODEC,
       isAuthorized: ({ access }, identity, { topic }) => access.permissionsOf(identity, "").mayWrite(topic),
       growth: IMPORT_GROWTH,

@@ -1,8 +1,7 @@
 /** Applies the `import` command, which stores a topic's imported readings in a separate, hidden topic. */
 
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { IMPORTS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { Needs } from "../../needs.js";
 import { IMPORT_RULE } from "../../retention/import-budget.js";
@@ -33,7 +32,6 @@ export function applyImport(
   command: ImportCommand & Charged,
   effects: EffectList,
 ): CommandResult {
-  if (state.clusterVersion < IMPORTS_SINCE) return UPGRADE_PENDING;
   const { topics, retention } = state;
   const { topic, autoCreate, messages } = command;
   const companion = importedTopicOf(topic);

@@ -3,9 +3,9 @@
  * feature has no commands and no state of its own.
  */
 import { isPinsTopic, pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import { LATEST_PINS_SINCE, PINS_SINCE } from "../../cluster-version.js";
 import type { EffectList } from "../../effects.js";
 import type { Feature } from "../../feature.js";
+import { LATEST_PINS_SINCE, PINS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import { applyDelete } from "../../topics/rules/topic-commands.js";
 

@@ -1,6 +1,5 @@
 /** Declares the presence feature, which also publishes client connect and disconnect events. */
 
-import { PRESENCE_SINCE, REVOKED_TOKENS_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import {
   ANNOUNCE_CLIENTS_CODEC,
@@ -26,7 +25,6 @@ interface PresenceQueries {
 export const PRESENCE = {
   commands: {
     "hold-presence": {
-      since: () => PRESENCE_SINCE,
       codec: HOLD_PRESENCE_CODEC,
       isAuthorized: ({ access }, identity, { topic, clientId }) =>
         access.permissionsOf(identity, clientId).mayWrite(topic, clientId),
@@ -35,7 +33,6 @@ export const PRESENCE = {
       apply: applyHold,
     },
     "release-presence": {
-      since: () => PRESENCE_SINCE,
       codec: RELEASE_PRESENCE_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -43,7 +40,6 @@ export const PRESENCE = {
       apply: applyReleasePresence,
     },
     "end-presence": {
-      since: () => REVOKED_TOKENS_SINCE,
       codec: END_PRESENCE_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -51,7 +47,6 @@ export const PRESENCE = {
       apply: applyEndPresence,
     },
     "announce-clients": {
-      since: () => PRESENCE_SINCE,
       codec: ANNOUNCE_CLIENTS_CODEC,
       isAuthorized: isAdmin,
       growth: ANNOUNCE_GROWTH,

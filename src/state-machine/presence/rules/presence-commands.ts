@@ -7,11 +7,11 @@ import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { CommandActor } from "../../access/commands.js";
-import { DROPS_SINCE, PRESENCE_SINCE, REVOKED_TOKENS_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
-import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList, ownerOf } from "../../effects.js";
 import { createMessage } from "../../message.js";
 import { BROKER_PUBLISHER, type Publisher } from "../../publisher.js";
+import { DROPS_SINCE, REVOKED_TOKENS_SINCE } from "../../replay-rules.js";
 import { ensureNode } from "../../sessions/rules/node-commands.js";
 import type { State } from "../../state.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
@@ -50,7 +50,6 @@ export function applyHold(
   const { owner } = ensureNode(state, envelope.origin, envelope.incarnation, effects);
   const { presences, timeMs } = state;
   const { topic, hold, graceMs, info, autoCreate } = command;
-  if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (presences.has(owner, hold)) return DONE;
   const present = presences.byTopic(topic);
   // Publish the topic's retained "online" message if the topic was not marked as online yet, or if someone
@@ -105,12 +104,11 @@ export function applyReleasePresence(
 }
 
 export function applyEndPresence(
-  { clusterVersion, presences, timeMs }: State,
+  { presences, timeMs }: State,
   { hold }: EndPresenceCommand,
   _: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  if (clusterVersion < REVOKED_TOKENS_SINCE) return UPGRADE_PENDING;
   presences.end(ownerOf(envelope), hold, timeMs);
   return DONE;
 }
@@ -134,7 +132,6 @@ export function endDuePresences(state: State, effects: EffectList): void {
  */
 export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsCommand): CommandResult {
   const { presences, sessions, retained } = state;
-  if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
   if (isOn && state.clusterVersion >= DROPS_SINCE) state.recordingStart.beginClientEvents(state.head);

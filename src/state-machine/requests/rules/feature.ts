@@ -3,8 +3,8 @@
  * process to the requester's.
  */
 import type { Identity } from "../../../base/access/model.js";
-import { REQUESTS_SINCE, SAFE_ACCESS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { SAFE_ACCESS_SINCE } from "../../cluster-version.js";
+import type { CommandResult, EffectList } from "../../effects.js";
 import { type Feature, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
 import type { Charged } from "../../topics/rules/charged-user.js";
@@ -39,7 +39,6 @@ export function applyReply(
   command: ReplyCommand & Charged,
   effects: EffectList,
 ): CommandResult {
-  if (state.clusterVersion < REQUESTS_SINCE) return UPGRADE_PENDING;
   const { topic, message, onBehalfOf, actor } = command;
   effects.replied(topic, message, onBehalfOf ?? actor?.identity?.user ?? "");
   const head = state.nextPosition - 1;
@@ -59,7 +58,6 @@ export function applyReply(
 export const REQUESTS = {
   commands: {
     reply: {
-      since: () => REQUESTS_SINCE,
       codec: REPLY_CODEC,
       isAuthorized: (state, identity, { topic }) => mayStillReply(state, identity, topic),
       growth: { ...NO_GROWTH, disk: () => "takes" },

@@ -1,11 +1,10 @@
 /** Declares the retention rules feature and its commands. */
 
-import { RETENTION_RULES_SINCE } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";
 import { type RetentionRules, retentionRuleCost } from "../retention-rules.js";
-import { applyChange, applyMeasure, sinceOfSet } from "./rule-commands.js";
+import { applyChange, applyMeasure } from "./rule-commands.js";
 
 interface RetentionQueries {
   readonly retention: Pick<
@@ -17,7 +16,6 @@ interface RetentionQueries {
 export const RETENTION = {
   commands: {
     "set-retention": {
-      since: sinceOfSet,
       codec: SET_RETENTION_CODEC,
       isAuthorized: isAdmin,
       growth: {
@@ -33,7 +31,6 @@ export const RETENTION = {
       apply: applyChange,
     },
     "remove-retention": {
-      since: () => RETENTION_RULES_SINCE,
       codec: REMOVE_RETENTION_CODEC,
       isAuthorized: isAdmin,
       growth: FREES_DISK,
@@ -41,7 +38,6 @@ export const RETENTION = {
       apply: applyChange,
     },
     "measure-budgets": {
-      since: () => RETENTION_RULES_SINCE,
       codec: MEASURE_BUDGETS_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,

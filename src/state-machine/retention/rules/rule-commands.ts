@@ -8,42 +8,27 @@ import {
   DEAD_PREFIX,
   isTopicFilter,
 } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE, IMPORTS_SINCE, RETENTION_RULES_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { Topics } from "../../topics/topics.js";
-import type {
-  MeasureBudgetsCommand,
-  RetentionChange,
-  RetentionRule,
-  SetRetentionCommand,
-} from "../commands.js";
+import type { MeasureBudgetsCommand, RetentionChange, RetentionRule } from "../commands.js";
 import { IMPORT_RULE, keepsEverything, SET_IMPORT_BUDGET } from "../import-budget.js";
 import type { RetentionRules } from "../retention-rules.js";
 
 const STORED_PREFIXES = [ALARMS_PREFIX, DEAD_PREFIX, CLIENTS_PREFIX, "$SYS/"];
 const ONLY_IMPORT_BUDGET = `imported readings are kept until \`jangada import rm\` removes them; to change their budget, run ${SET_IMPORT_BUDGET}`;
 
-export function sinceOfSet({ rule }: SetRetentionCommand): number {
-  if (rule.filter === IMPORT_RULE.filter) return IMPORTS_SINCE;
-  return rule.filter.startsWith(ALARMS_PREFIX) ? ALARMS_SINCE : RETENTION_RULES_SINCE;
-}
-
 /** Validates a change to the retention rules, and returns the result that applying it would have. */
 export function checkRetentionChange(
   {
-    clusterVersion,
     retention,
     topics,
   }: {
-    readonly clusterVersion: number;
     readonly retention: Pick<RetentionRules, "get" | "size">;
     readonly topics: Pick<Topics, "all">;
   },
   change: RetentionChange,
 ): CommandResult {
-  if (clusterVersion < (change.kind === "set-retention" ? sinceOfSet(change) : RETENTION_RULES_SINCE))
-    return UPGRADE_PENDING;
   const { filter } = change.kind === "set-retention" ? change.rule : change;
   if (!isTopicFilter(filter)) return { kind: "failed", code: "invalid_filter" };
   const isKnown = retention.get(filter) !== undefined;

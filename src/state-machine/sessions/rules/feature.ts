@@ -4,21 +4,7 @@
  */
 import { limits } from "../../../base/limits/limits.js";
 import { sinceOfIdentity } from "../../access/codec.js";
-import {
-  ACCESS_SINCE,
-  DEADLINES_SINCE,
-  DISCONNECT_REASONS_SINCE,
-  DROPS_SINCE,
-  EDGES_SINCE,
-  FIRST_CLUSTER_VERSION,
-  HISTORY_SINCE,
-  INFLIGHT_TABLE_SINCE,
-  PRESENCE_SINCE,
-  PUBLISHER_PERMISSION_SINCE,
-  SAFE_ACCESS_SINCE,
-  SHARED_WINDOWS_SINCE,
-  STORED_GROUPS_SINCE,
-} from "../../cluster-version.js";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.js";
 import type { SessionOwner } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
@@ -35,12 +21,7 @@ import {
   SUBSCRIBE_CODEC,
   UNSUBSCRIBE_CODEC,
 } from "../codec.js";
-import type {
-  CloseSessionCommand,
-  OpenSessionCommand,
-  ProgressCommand,
-  SessionCommand,
-} from "../commands.js";
+import type { ProgressCommand, SessionCommand } from "../commands.js";
 import type { Session } from "../session-view.js";
 import { OPEN_SESSION_GROWTH, REAUTHENTICATE_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
 import { SessionLoader } from "./load.js";
@@ -86,7 +67,7 @@ const END_SESSIONS = "End unused sessions (`jangada sessions rm CLIENT-ID`), or 
 export const SESSIONS = {
   commands: {
     "open-session": {
-      since: sinceOfOpen,
+      since: ({ identity }) => sinceOfIdentity(identity),
       codec: OPEN_SESSION_CODEC,
       isAuthorized: isAdmin,
       growth: OPEN_SESSION_GROWTH,
@@ -94,7 +75,6 @@ export const SESSIONS = {
       apply: applyOpen,
     },
     "close-session": {
-      since: sinceOfClose,
       codec: CLOSE_SESSION_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -102,7 +82,6 @@ export const SESSIONS = {
       apply: applyClose,
     },
     "displace-session": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: DISPLACE_SESSION_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -110,10 +89,6 @@ export const SESSIONS = {
       apply: applyDisplace,
     },
     subscribe: {
-      since: ({ historyAfter, withPublisher }) => {
-        if (withPublisher) return PUBLISHER_PERMISSION_SINCE;
-        return historyAfter === undefined ? FIRST_CLUSTER_VERSION : HISTORY_SINCE;
-      },
       codec: SUBSCRIBE_CODEC,
       isAuthorized: isAdmin,
       growth: SUBSCRIBE_GROWTH,
@@ -121,7 +96,6 @@ export const SESSIONS = {
       apply: applySubscribe,
     },
     unsubscribe: {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: UNSUBSCRIBE_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -129,7 +103,6 @@ export const SESSIONS = {
       apply: applyUnsubscribe,
     },
     release: {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: RELEASE_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -153,7 +126,6 @@ export const SESSIONS = {
       apply: applyProgress,
     },
     "node-up": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: NODE_UP_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -161,7 +133,6 @@ export const SESSIONS = {
       apply: applyNodeUp,
     },
     "node-down": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: NODE_DOWN_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -169,7 +140,6 @@ export const SESSIONS = {
       apply: applyNodeDown,
     },
     "admit-edge": {
-      since: () => EDGES_SINCE,
       codec: ADMIT_EDGE_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -221,26 +191,8 @@ export const SESSIONS = {
   ],
 } satisfies Feature<SessionCommand, SessionQueries>;
 
-function sinceOfClose({ reason, clientReason }: CloseSessionCommand): number {
-  if (clientReason !== undefined) return DISCONNECT_REASONS_SINCE;
-  return reason === undefined ? FIRST_CLUSTER_VERSION : PRESENCE_SINCE;
-}
-
-function sinceOfOpen({ arrivedMs, withoutTopic, identity, isOwnerUnreachable }: OpenSessionCommand): number {
-  const ofIdentity = identity === undefined ? FIRST_CLUSTER_VERSION : sinceOfIdentity(identity);
-  if (isOwnerUnreachable) return Math.max(DISCONNECT_REASONS_SINCE, ofIdentity);
-  if (ofIdentity > ACCESS_SINCE) return ofIdentity;
-  if (arrivedMs !== undefined) return DEADLINES_SINCE;
-  if (withoutTopic) return PRESENCE_SINCE;
-  return ofIdentity;
-}
-
 function sinceOfProgress({ entries }: ProgressCommand): number {
-  if (entries.some(({ setAside }) => setAside !== undefined)) return STORED_GROUPS_SINCE;
-  if (entries.some(({ drops }) => drops !== undefined)) return DROPS_SINCE;
-  if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
-    return SHARED_WINDOWS_SINCE;
-  return entries.some(({ inflight }) => inflight !== undefined)
-    ? INFLIGHT_TABLE_SINCE
-    : FIRST_CLUSTER_VERSION;
+  return entries.some(({ setAside }) => setAside !== undefined)
+    ? STORED_GROUPS_SINCE
+    : OLDEST_SERVING_VERSION;
 }

@@ -1,17 +1,17 @@
 /** Applies the session commands: connect, disconnect, takeover of a client id, and delivery progress. */
 import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
+import type { Envelope } from "../../command.js";
+import { willKeyOf } from "../../delays/delays.js";
+import { publishOnce } from "../../delays/rules/delay-commands.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import {
   ADMISSION_SINCE,
   CORRECTIONS_SINCE,
   DROPS_SINCE,
   INFLIGHT_TABLE_SINCE,
   REVOCATIONS_SINCE,
-} from "../../cluster-version.js";
-import type { Envelope } from "../../command.js";
-import { willKeyOf } from "../../delays/delays.js";
-import { publishOnce } from "../../delays/rules/delay-commands.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
+} from "../../replay-rules.js";
 import { connectedSession, type State } from "../../state.js";
 import type {
   CloseSessionCommand,
@@ -287,8 +287,7 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
   session.sentThrough = Math.max(session.sentThrough, Math.min(entry.sentThrough, state.head));
   const inflightThrough = Math.min(entry.inflight?.through ?? 0, state.head);
   session.live.take({ through, inflightThrough, received: entry.received, done: entry.done });
-  if (entry.drops !== undefined && state.clusterVersion >= DROPS_SINCE)
-    for (const drop of entry.drops) state.sessions.noteDrop(session, drop);
+  if (entry.drops !== undefined) for (const drop of entry.drops) state.sessions.noteDrop(session, drop);
   state.sessions.touch(session, CHANGED_PROGRESS);
   forgetPassed(state, session);
 }

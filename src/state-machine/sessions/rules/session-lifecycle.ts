@@ -3,18 +3,13 @@
  * notifies the node that has the connection.
  */
 
-import {
-  ADMISSION_SINCE,
-  DEADLINES_SINCE,
-  DROPS_SINCE,
-  HANDOVERS_SINCE,
-  REVOCATIONS_SINCE,
-} from "../../cluster-version.js";
+import { HANDOVERS_SINCE } from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
 import type { DisplacedReason, EffectList } from "../../effects.js";
 import { bodyBytes, createMessage } from "../../message.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";

@@ -8,14 +8,9 @@ import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import {
-  DROPS_SINCE,
-  HIGHER_LIMITS_SINCE,
-  HISTORY_SINCE,
-  PUBLISHER_PERMISSION_SINCE,
-  STORED_GROUPS_SINCE,
-} from "../../cluster-version.js";
+import { STORED_GROUPS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { DROPS_SINCE, HIGHER_LIMITS_SINCE } from "../../replay-rules.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
 import { PassProgress } from "../delivery-progress.js";
@@ -32,12 +27,10 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const { historyAfter, withPublisher } = command;
-  // Reject a request to replay older messages (`historyAfter`) until both the cluster and the session are
-  // upgraded. A replay needs the session's list of unacknowledged messages (`inflight`), which a session from
+  // Reject a request to replay older messages (`historyAfter`) until the session is upgraded.
+  // A replay needs the session's list of unacknowledged messages (`inflight`), which a session from
   // an old cluster version does not have at first.
-  if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
-    return UPGRADE_PENDING;
-  if (withPublisher && state.clusterVersion < PUBLISHER_PERMISSION_SINCE) return UPGRADE_PENDING;
+  if (historyAfter !== undefined && session.inflight === null) return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
   const subscriptions = command.subscriptions.map((asked) => {

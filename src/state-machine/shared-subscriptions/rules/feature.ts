@@ -1,5 +1,5 @@
 import { limits } from "../../../base/limits/limits.js";
-import { ORDERED_SHARES_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.js";
+import { STORED_GROUPS_SINCE } from "../../cluster-version.js";
 import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS, textCost } from "../../footprint.js";
@@ -45,7 +45,6 @@ const OF_GROUPS = { since: () => STORED_GROUPS_SINCE, isAuthorized: isAdmin, out
 export const SHARED_SUBSCRIPTIONS = {
   commands: {
     "set-share": {
-      since: () => ORDERED_SHARES_SINCE,
       codec: SET_SHARE_CODEC,
       isAuthorized: isAdmin,
       growth: {

@@ -1,13 +1,11 @@
 /** Applies the command that makes the shared subscriptions with one share name ordered, or unordered again. */
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { ORDERED_SHARES_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { SetShareCommand } from "../commands.js";
 
-export function applySetShare({ clusterVersion, shares }: State, command: SetShareCommand): CommandResult {
-  if (clusterVersion < ORDERED_SHARES_SINCE) return UPGRADE_PENDING;
+export function applySetShare({ shares }: State, command: SetShareCommand): CommandResult {
   const { name, order } = command;
   const { byName } = shares.settings;
   if (!isShareName(name) || utf8Bytes(name) > limits.orderedShareNameBytesMax)

@@ -2,10 +2,9 @@
  * Handles an outage that the cluster noticed only after it had restarted. The expiries and delays that were
  * running when the cluster stopped are shortened by the outage's length.
  */
-import { MAJORITY_TIME_SINCE } from "../../cluster-version.js";
 import { type PendingPublish, RepeatingPublish } from "../../delays/delays.js";
 import { waitsForDate } from "../../delays/rules/follow-dates.js";
-import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE } from "../../effects.js";
 import { CHANGED_SESSION } from "../../sessions/session-state.js";
 import type { State } from "../../state.js";
 import type { CountDowntimeCommand } from "../commands.js";
@@ -16,7 +15,6 @@ import { shortened } from "../missed-downtime.js";
  * expiries and delays that were running. Anything that becomes due is processed with the next log entry.
  */
 export function applyCountDowntime(state: State, downtime: CountDowntimeCommand): CommandResult {
-  if (state.clusterVersion < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;
   const { stoppedMs } = downtime;
   if (stoppedMs <= state.missedDowntime.lastStopMs || stoppedMs >= state.timeMs) return DONE;
   state.missedDowntime.add(downtime);

@@ -4,13 +4,6 @@
  * corrections and outages, and where the recording of dropped messages began.
  */
 
-import {
-  CORRECTIONS_SINCE,
-  DEFERRED_SYNC_SINCE,
-  FIRST_CLUSTER_VERSION,
-  MAJORITY_TIME_SINCE,
-  TRANSACTIONS_SINCE,
-} from "../../cluster-version.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { CalendarView } from "../calendar.js";
@@ -38,10 +31,6 @@ interface StreamQueries {
 export const STREAM = {
   commands: {
     genesis: {
-      since({ through, afterCrash }) {
-        if (afterCrash) return DEFERRED_SYNC_SINCE;
-        return through === undefined ? FIRST_CLUSTER_VERSION : TRANSACTIONS_SINCE;
-      },
       codec: GENESIS_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -49,7 +38,6 @@ export const STREAM = {
       apply: applyGenesis,
     },
     tick: {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: TICK_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -57,9 +45,6 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // This command, which raises the cluster version, was added in version 2. A version 1 cluster could
-      // thus never upgrade, so the leader makes an exception and proposes it once every member can decode it.
-      since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -67,7 +52,6 @@ export const STREAM = {
       apply: applyAdopt,
     },
     "correct-dates": {
-      since: () => CORRECTIONS_SINCE,
       codec: CORRECT_DATES_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -75,7 +59,6 @@ export const STREAM = {
       apply: applyCorrectDates,
     },
     "count-downtime": {
-      since: () => MAJORITY_TIME_SINCE,
       codec: COUNT_DOWNTIME_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,

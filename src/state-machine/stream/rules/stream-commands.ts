@@ -2,18 +2,11 @@
  * Applies the commands that raise the cluster version, record a change of the wall clock, and set the random
  * suffix of event ids.
  */
-import {
-  CORRECTIONS_SINCE,
-  DEADLINES_SINCE,
-  DEFERRED_SYNC_SINCE,
-  DROPS_SINCE,
-  NEWEST_CLUSTER_VERSION,
-  UNCONFIRMED_SINCE,
-  unknownClusterVersion,
-} from "../../cluster-version.js";
+import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "../../cluster-version.js";
 import { followDates } from "../../delays/rules/follow-dates.js";
-import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE } from "../../effects.js";
 import { FORMER_TAGS_MAX, MORE_FORMER_TAGS_MAX } from "../../records/records.js";
+import { DEADLINES_SINCE, DEFERRED_SYNC_SINCE, DROPS_SINCE, UNCONFIRMED_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
 
@@ -32,7 +25,6 @@ export function applyAdopt(state: State, { clusterVersion }: AdoptClusterVersion
 }
 
 export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesCommand): CommandResult {
-  if (state.clusterVersion < CORRECTIONS_SINCE) return UPGRADE_PENDING;
   const stepMs = offsetMs - state.calendar.offsetMs;
   if (stepMs === 0) return DONE;
   state.calendar.correct(state.timeMs, offsetMs);
@@ -55,7 +47,6 @@ export function applyGenesis(
     return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
   }
   if (afterCrash) {
-    if (state.clusterVersion < DEFERRED_SYNC_SINCE) return UPGRADE_PENDING;
     retireTag(state);
     state.streamTag = streamTag;
     return DONE;

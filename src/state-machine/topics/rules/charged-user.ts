@@ -2,7 +2,7 @@
  * Determines which user is charged for the topic, retained message or idempotency key that a command creates.
  */
 import type { CommandActor } from "../../access/commands.js";
-import { FAIR_QUOTAS_SINCE } from "../../cluster-version.js";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
 

@@ -2,14 +2,10 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.js";
-import {
-  ENDING_TOPICS_SINCE,
-  FAIR_QUOTAS_SINCE,
-  FIRST_CLUSTER_VERSION,
-  IDLE_TOPICS_SINCE,
-} from "../../cluster-version.js";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { StoredMessage } from "../../message.js";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import {
   CREATE_TOPIC_CODEC,
@@ -79,7 +75,6 @@ const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with 
 export const TOPICS = {
   commands: {
     publish: {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: PUBLISH_CODEC,
       isAuthorized: ({ access, hooks }, identity, { topic }, clientId) => {
         const permissions = access.permissionsOf(identity, clientId);
@@ -95,7 +90,6 @@ export const TOPICS = {
       apply: applyPublish,
     },
     "create-topic": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: CREATE_TOPIC_CODEC,
       isAuthorized: isAdmin,
       growth: CREATE_TOPIC_GROWTH,
@@ -103,7 +97,6 @@ export const TOPICS = {
       apply: applyCreate,
     },
     "update-topic": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: UPDATE_TOPIC_CODEC,
       isAuthorized: isAdmin,
       growth: FREES_DISK,
@@ -111,7 +104,6 @@ export const TOPICS = {
       apply: applyUpdate,
     },
     "delete-topic": {
-      since: () => FIRST_CLUSTER_VERSION,
       codec: DELETE_TOPIC_CODEC,
       isAuthorized: isAdmin,
       growth: FREES_DISK,
@@ -119,7 +111,6 @@ export const TOPICS = {
       apply: applyDelete,
     },
     "end-topics": {
-      since: () => ENDING_TOPICS_SINCE,
       codec: END_TOPICS_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,

@@ -1,12 +1,12 @@
 /** Estimates, for admission control, the resources that publishes and new topics need. */
 
 import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
-import { PUBLISHERS_SINCE } from "../../cluster-version.js";
 import type { GrowthRules } from "../../feature.js";
 import { keyCost, newTopicCost, publisherCost } from "../../footprint.js";
 import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes } from "../../message.js";
 import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
+import { PUBLISHERS_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import type { CreateTopicCommand, PublishCommand } from "../commands.js";
 import type { Topic } from "../topics.js";

@@ -5,7 +5,7 @@
 
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { HIGHER_LIMITS_SINCE, IDLE_TOPICS_SINCE } from "../../cluster-version.js";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
 import {
   type CommandResult,
   clientNumberOf,
@@ -19,6 +19,7 @@ import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes, storedMessage } from "../../message.js";
 import { Needs, type TopicWrite } from "../../needs.js";
 import { publisherBytes } from "../../publisher.js";
+import { HIGHER_LIMITS_SINCE } from "../../replay-rules.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
 import type { Checked } from "../../schemas/commands.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";

@@ -5,15 +5,15 @@
 
 import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import {
   BRIDGE_STATES_SINCE,
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
-  IDLE_TOPICS_SINCE,
   TOPIC_POOLS_SINCE,
-} from "../../cluster-version.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
+} from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import type {
   CreateTopicCommand,
@@ -147,7 +147,7 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
  * A topic that never had a message is kept, because something other than a publish must have created it.
  */
 export function mayEnd(state: State, { id, name, isNamed, retention, newestPosition }: Topic): boolean {
-  if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
+  if (isNamed || newestPosition === 0) return false;
   if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
   if (state.hooks.keepsTopic.some((keeps) => keeps(state, name))) return false;
   return !state.retained.has(id, state.timeMs) && !state.idempotency.hasKeysOf(id);

@@ -1,6 +1,5 @@
 /** Declares the feature for transactions, conditional publishes and patches. It has no state of its own. */
 import type { Identity } from "../../../base/access/model.js";
-import { TRANSACTIONS_SINCE } from "../../cluster-version.js";
 import { mayWorkOnConsumer } from "../../consumers/rules/feature.js";
 import type { Feature } from "../../feature.js";
 import { mayStillReply } from "../../requests/rules/feature.js";
@@ -13,7 +12,6 @@ import { applyTransaction } from "./transact.js";
 export const TRANSACTIONS = {
   commands: {
     transaction: {
-      since: () => TRANSACTIONS_SINCE,
       codec: TRANSACTION_CODEC,
       isAuthorized: mayTransact,
       growth: TRANSACTION_GROWTH,

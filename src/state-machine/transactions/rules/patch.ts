@@ -1,8 +1,8 @@
 /** Applies a JSON merge patch to a retained message, producing the complete message to publish. */
 import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.js";
-import { ADMISSION_SINCE } from "../../cluster-version.js";
 import type { EffectList, Failed } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
+import { ADMISSION_SINCE } from "../../replay-rules.js";
 import type { State } from "../../state.js";
 import type { Inheriting } from "../../topics/rules/publish.js";
 import type { ImmediateWrite } from "../commands.js";

@@ -3,7 +3,6 @@
  * it changes anything.
  */
 
-import { ADMISSION_SINCE, TRANSACTIONS_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { CONSUMERS } from "../../consumers/rules/feature.js";
 import { storeDelay } from "../../delays/rules/delay-commands.js";
@@ -13,11 +12,11 @@ import {
   type EffectList,
   type Failed,
   INVALID_PAYLOAD,
-  UPGRADE_PENDING,
 } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
 import { Needs } from "../../needs.js";
 import { clientPublisher } from "../../publisher.js";
+import { ADMISSION_SINCE } from "../../replay-rules.js";
 import { applyReply } from "../../requests/rules/feature.js";
 import type { Checked } from "../../schemas/commands.js";
 import type { State } from "../../state.js";
@@ -36,7 +35,6 @@ export function applyTransaction(
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  if (state.clusterVersion < TRANSACTIONS_SINCE) return UPGRADE_PENDING;
   const [write] = command.writes;
   if (write?.kind !== "publish") return transact(state, command, effects, envelope);
   if (!acceptInOrder(state, write)) return DISPLACED;

@@ -25,12 +25,6 @@ const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
 const BACKLOG_FLOOR_BYTES = 16;
 const MAGIC = 0x5254_474a; // ASCII "JGTR", which identifies a `.trims` file.
-/**
- * The maximum number of deleted segments that the `.trims` file lists one by one. Beyond it, they are stored
- * as ranges (format version 2). Every deletion after the oldest remaining segment must be listed, so one
- * long-lived segment would otherwise make the list grow without bound.
- */
-const LISTED_MAX = 1_024;
 
 type Range = readonly [first: number, last: number];
 
@@ -51,7 +45,6 @@ export interface Drops {
 export type BacklogFloor = readonly [topicId: number, position: number];
 
 export interface Trims extends Drops {
-  readonly version: 1 | 2 | 3 | 4;
   /**
    * The ranges in which messages are permanently missing, sorted by start position. The messages were either
    * lost to disk damage, or were QoS 0 messages that compaction dropped. The list needs format version 3 or
@@ -72,7 +65,6 @@ export interface Trims extends Drops {
 }
 
 export const NO_TRIMS: Trims = Object.freeze({
-  version: 1,
   floors: new Float64Array(0),
   droppedThrough: 0,
   dropped: [],
@@ -113,31 +105,23 @@ export function withoutAbove({ droppedThrough, dropped }: Drops, segment: number
   };
 }
 
-/**
- * Returns the oldest format version that suits the content of a `.trims` file, so that members of older
- * releases can read it. `mayUseRanges` says whether all members support version 2.
- */
-export function trimsVersionFor(content: Omit<Trims, "version">, mayUseRanges: boolean): Trims["version"] {
-  const { backlogFloors = [], lost = [], dropped } = content;
+/** Returns the format version of a `.trims` file, which says which of the optional lists it has. */
+function versionOf({ backlogFloors = [], lost = [] }: Trims): number {
   if (backlogFloors.length > 0) return 4;
-  if (lost.length > 0) return 3;
-  const segments = dropped.reduce((count, [first, last]) => count + last - first + 1, 0);
-  return mayUseRanges && segments > LISTED_MAX ? 2 : 1;
+  return lost.length > 0 ? 3 : 2;
 }
 
 export function encodeTrims(trims: Trims): Buffer {
-  const { version, floors, dropped, droppedThrough, lost = [], backlogFloors = [] } = trims;
-  const numbers = dropped.flatMap(([first, last]) =>
-    version > 1 ? [first, last] : Array.from({ length: last - first + 1 }, (_, i) => first + i),
-  );
+  const { floors, dropped, droppedThrough, lost = [], backlogFloors = [] } = trims;
+  const numbers = dropped.flat();
   for (const { topicId, after, through, messages } of lost) numbers.push(topicId, after, through, messages);
   for (const [topicId, position] of backlogFloors) numbers.push(topicId, position);
   const droppedAt = HEADER_BYTES + floors.byteLength;
   const bytes = Buffer.alloc(droppedAt + numbers.length * 8);
   bytes.writeUInt32LE(MAGIC, 0);
-  bytes.writeUInt32LE(version, 4);
+  bytes.writeUInt32LE(versionOf(trims), 4);
   bytes.writeUInt32LE(floors.length / 2, 12);
-  bytes.writeUInt32LE(version > 1 ? dropped.length : numbers.length, 16);
+  bytes.writeUInt32LE(dropped.length, 16);
   bytes.writeUInt32LE(lost.length, 20);
   bytes.writeDoubleLE(droppedThrough, 24);
   for (let i = 0; i < floors.length; i += 1) bytes.writeDoubleLE(floors[i] ?? 0, HEADER_BYTES + i * 8);
@@ -196,7 +180,6 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     backlogFloors.push([numberAt(at), numberAt(at + 8)]);
   }
   return {
-    version,
     floors,
     ...(holes > 0 && { lost }),
     ...(backlogFloors.length > 0 && { backlogFloors }),

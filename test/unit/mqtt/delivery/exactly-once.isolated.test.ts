@@ -9,7 +9,7 @@
 import { expect, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { filterMatches } from "../../../../src/base/topic-names/topic-name.js";
-import { HISTORY_SINCE } from "../../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.js";
 import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
 import { sample } from "../../../support/effort.js";
 import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.js";
@@ -73,7 +73,7 @@ const STEPS_WITH_PAST: typeof STEPS_BY_WEIGHT = [
   ],
   [3, (world, client) => client.unsubscribe(world.pick(PAST_FILTERS))],
   [3, ({ state, node, below }) => state.store.trimmed.set(node.topics.get(TRIMMED)!.id, below(node.head))],
-  [2, (world) => world.state.adopt(HISTORY_SINCE)],
+  [2, (world) => world.state.adopt(OLDEST_SERVING_VERSION)],
   [30, (world) => exchange(world)],
 ];
 
@@ -101,7 +101,7 @@ function live(seed: number, isNarrow: boolean, hasPast: boolean): World {
     for (let round = 0; round < 6; round += 1)
       for (const topic of [TRIMMED, "t/1", "q/3"]) world.publish(topic);
     world.node.commit();
-    if (world.below(4) > 0) world.state.adopt(HISTORY_SINCE);
+    if (world.below(4) > 0) world.state.adopt(OLDEST_SERVING_VERSION);
   }
   const total = steps.reduce((sum, [weight]) => sum + weight, 0);
   for (let step = 0; step < STEPS; step += 1) {
