@@ -25,7 +25,6 @@ import type { Feeds } from "../replica/feed/feeds.js";
 import { GroupControl } from "../replica/group-control.js";
 import { DueMessageGate } from "../replica/maintenance/due-message-gate.js";
 import { diskStatusOf, spaceOf } from "../replica/storage.js";
-import { DEFERRED_SYNC_SINCE, TRANSACTIONS_SINCE } from "../state-machine/cluster-version.js";
 import type { GenesisCommand } from "../state-machine/command.js";
 import { createFeeding } from "./feeding.js";
 import { sleep } from "./lifecycle.js";
@@ -243,9 +242,8 @@ export class LocalMember {
   }
 
   #createSyncPolicy(): SyncPolicy {
-    const { config, clusterVersion, storage, clock, lifecycle } = this.#ports;
+    const { storage, clock, lifecycle } = this.#ports;
     return new SyncPolicy({
-      clusterVersionMax: config.clusterVersionMax ?? clusterVersion,
       log: storage.log,
       clock,
       machine: () => this.replica.machine,
@@ -356,19 +354,14 @@ export class LocalMember {
   }
 
   /**
-   * Rejects `--durability acked` if the data directory belongs to a cluster, and warns if it has no effect.
+   * Rejects `--durability acked` if the data directory belongs to a cluster.
    */
   #checkDurability(): void {
-    const { config, clusterVersion, storage, logger } = this.#ports;
+    const { storage } = this.#ports;
     if (storage.log.deferred?.durability !== "acked") return;
     if (!this.raft.isOnlyMember)
       throw new ConfigError(
         `--durability ${ACKED_NEEDS_SINGLE_NODE}; this node's cluster has other members, so start it with --durability fsync`,
-      );
-    if ((config.clusterVersionMax ?? clusterVersion) < DEFERRED_SYNC_SINCE)
-      logger.warn(
-        {},
-        `--durability acked syncs every message until --max-cluster-version allows version ${DEFERRED_SYNC_SINCE}`,
       );
   }
 
@@ -435,8 +428,7 @@ export class LocalMember {
     this.#tagRenewal.start();
     while (this.#tagRenewal.isPending && mayWrite()) await sleep(clock, START_POLL_MS);
     const renew = async (streamTag: string): Promise<void> => {
-      const end = replica.machine.clusterVersion >= TRANSACTIONS_SINCE && { through: head };
-      await this.#submitGenesis({ renews: streamTag, ...end });
+      await this.#submitGenesis({ renews: streamTag, through: head });
       if (replica.machine.streamTag === streamTag) await sleep(clock, START_POLL_MS);
     };
     await handleCopiedDirectory({ directory, isOnlyVoter, replica, logger, renew, isStarting });

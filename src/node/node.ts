@@ -21,7 +21,7 @@ import { LastBackup } from "../services/backup/last-backup.js";
 import { MemberBackups } from "../services/backup/member-backups.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
-import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
+import { FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import { awaitIdentity, replacingIfOutdated, withNodeId } from "./auto-replace.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
@@ -232,7 +232,7 @@ function createEdgeGate(front: Front, core: Core): MemberEdgeGate {
 }
 
 function workersNode(core: Core, front: Front): WorkersNode {
-  const { serving, ports } = core;
+  const { ports } = core;
   const { feeds } = core.member;
   return {
     accept: (purpose, socket) => {
@@ -243,8 +243,6 @@ function workersNode(core: Core, front: Front): WorkersNode {
     isFed: (name) => feeds.has(name),
     end: (name) => feeds.end(name),
     obstacle: () => {
-      if (serving.broker.state.clusterVersion < EDGES_SINCE)
-        return "not every member has yet been seen to run a release that knows workers";
       if (ports.storage.space.refuses({ kind: "tick" })) return "the disk is full";
       const readiness = ports.lifecycle.readiness();
       return readiness.ready ? null : readiness.reason;

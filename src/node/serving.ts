@@ -31,7 +31,6 @@ import type { QueueParts } from "../services/queues/parts.js";
 import { Requests } from "../services/requests/requests.js";
 import { CommandSchemaCheck } from "../services/schemas/schema-check.js";
 import { ShareService } from "../services/shares/share-service.js";
-import { CORRECTIONS_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
@@ -154,8 +153,6 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     propose: upstream.propose,
     isLeader: upstream.isLeader,
     isAlone: upstream.isAlone,
-    hasDeadlines: () => replica.machine.clusterVersion >= DEADLINES_SINCE,
-    recordsPublishers: () => replica.machine.clusterVersion >= PUBLISHERS_SINCE,
     isRefusing: () => ports.lifecycle.refusal() !== null || !upstream.isAdmitted(),
     admission: control.admission,
     ledger,
@@ -221,7 +218,6 @@ function createLogClock(
     uptimeMs,
     applied: () => replica.machine,
     isReadyLeader,
-    hasCalendar: () => replica.machine.clusterVersion >= CORRECTIONS_SINCE,
     setBackMs: () => replica.machine.calendar.setBackMs(replica.machine.timeMs),
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();

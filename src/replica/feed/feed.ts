@@ -13,7 +13,7 @@ import { asError } from "../../../common/errors.js";
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { EDGES_SINCE } from "../../state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.js";
 import type { Command } from "../../state-machine/command.js";
 import { isEdge } from "../../state-machine/effects.js";
 import type {
@@ -259,7 +259,7 @@ export class Feed {
       ];
     if (hello.feedVersion > FEED_VERSION)
       return ["member_too_old", "the member runs an older release than this edge: upgrade the members first"];
-    if (clusterVersion < EDGES_SINCE)
+    if (clusterVersion < OLDEST_SERVING_VERSION)
       return [
         "member_unfit",
         "the cluster accepts edges once every member runs a release that supports them: finish the upgrade",

@@ -7,7 +7,7 @@
  * loses a permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { LOGIN_SERVICES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import { Handler } from "../checkers/handler.js";
 import { contentTypeOf, identityOf } from "../checkers/ledger.js";
@@ -81,7 +81,7 @@ export class SimUser {
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
     // A cluster with an old build does not support the login service.
-    const isOld = this.#nodes().every(({ broker }) => broker.state.clusterVersion < LOGIN_SERVICES_SINCE);
+    const isOld = this.#nodes().every(({ broker }) => broker.state.clusterVersion < OLDEST_SERVING_VERSION);
     if (isGuest(this.name) && isOld) return null;
     if (!this.#isReady) return "a connection";
     for (const id of this.#incoming.values()) return `PUBREL for ${id}`;

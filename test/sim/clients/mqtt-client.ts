@@ -4,7 +4,7 @@
  */
 
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
-import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Life } from "../nodes/life.js";
 import type { PacketObserver } from "../traces/receipts.js";
 import type { Chance } from "../world/chance.js";
@@ -42,7 +42,7 @@ export class MqttConnection {
   ) {
     this.life = life;
     this.level = level;
-    this.isPromised = life.broker.state.clusterVersion >= DEADLINES_SINCE;
+    this.isPromised = life.broker.state.clusterVersion >= OLDEST_SERVING_VERSION;
     this.#observer = world.receipts.observeConnection();
     this.#parser = parser({ protocolVersion: level });
     this.#parser.on("packet", (packet: Packet) => {

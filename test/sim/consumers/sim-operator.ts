@@ -1,6 +1,6 @@
 /** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
-import { SAFE_ACCESS_SINCE, SET_ASIDE_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import {
   type Command,
   type ConsumerSettings,
@@ -60,7 +60,7 @@ export class SimOperator {
     // From cluster version 12, the user that the workers sometimes pull as must be named.
     const workers = life.broker.state.clusterVersion >= SAFE_ACCESS_SINCE && { workers: ["screen1"] };
     const settings = { ...this.#settings(user), ...workers };
-    const isBlamed = life.broker.state.clusterVersion >= SET_ASIDE_SINCE && this.#chance.of(0.7);
+    const isBlamed = life.broker.state.clusterVersion >= OLDEST_SERVING_VERSION && this.#chance.of(0.7);
     return putOf(
       { name, revision: 0, settings: isBlamed ? { ...settings, giveUpMs: GIVE_UP_MS } : settings },
       { seek },

@@ -1,6 +1,6 @@
 /** Checks that the leader flags its log entries with `lacksCapacity` when all simulated disks are full. Other checkers rely on that flag. */
 
-import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Proposal } from "../order/proposals.js";
 import type { World } from "../world/world.js";
@@ -27,7 +27,7 @@ export class RoomBook {
   /** Checks that a batch has the flag if every disk has been full since before its proposal. `behaviour` is the cluster version. */
   applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
     const world = this.#world;
-    if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;
+    if (behaviour < OLDEST_SERVING_VERSION) this.#olderMs = world.nowMs;
     if (lacksCapacity) world.counts["entries without room"] += 1;
     const wereFull = [...this.#disks.values()].every((sinceMs) => (sinceMs() ?? atMs) < atMs);
     world.check(

@@ -1,5 +1,5 @@
 /** The edges and workers of a run. A process that ends is replaced under a new name, and a worker ends together with its node. */
-import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Group } from "../nodes/group.js";
 import type { Life } from "../nodes/life.js";
 import type { MemberLife } from "../nodes/member-life.js";
@@ -39,7 +39,7 @@ export class Edges {
   get difference(): string | null {
     const { world, history } = this.#setting;
     const { machine, edges } = history;
-    if (machine.clusterVersion < EDGES_SINCE) return null;
+    if (machine.clusterVersion < OLDEST_SERVING_VERSION) return null;
     for (const name of edges.admitted.keys())
       if (!this.all.some(({ id }) => id === name)) return `the state does not forget ${name}, which is dead`;
     for (const { id, isServing, isFed, incarnation, scope, link } of this.all) {

@@ -2,7 +2,7 @@
 
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
-import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { intercept } from "../nodes/life.js";
 import type { World } from "../world/world.js";
@@ -29,7 +29,7 @@ export class Proposals {
   watch({ submitter, broker }: Serving, way: { propose(payload: Uint8Array): boolean }): void {
     let isPromised = false;
     intercept(submitter, "submit", (submit) => (...args) => {
-      isPromised ||= submitter.pendingCommands === 0 && broker.state.clusterVersion >= DEADLINES_SINCE;
+      isPromised ||= submitter.pendingCommands === 0 && broker.state.clusterVersion >= OLDEST_SERVING_VERSION;
       submit(...args);
     });
     intercept(way, "propose", (propose) => (payload) => {

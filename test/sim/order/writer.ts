@@ -5,7 +5,7 @@
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
-import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
@@ -66,7 +66,7 @@ export class Writer {
     const id = `${this.name}-${this.#number}`;
     this.#open = { id, life };
     world.tell(this.name, `writes ${id} at n${life.id}`);
-    history.order.sends(this.name, id, life.broker.state.clusterVersion >= DEADLINES_SINCE);
+    history.order.sends(this.name, id, life.broker.state.clusterVersion >= OLDEST_SERVING_VERSION);
     const done = (result: CommandResult): void =>
       this.#ends(id, result.kind === "failed" ? result.code : result.kind);
     const read = (): void => {

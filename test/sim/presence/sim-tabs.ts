@@ -5,7 +5,7 @@
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
-import { PRESENCE_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
@@ -48,7 +48,7 @@ export class SimTabs {
   /** Describes how the online topics differ from the open tabs, or is `null`. A cluster with an old build does not support presence. */
   get difference(): string | null {
     const { machine, presences, book } = this.#setting.history;
-    if (machine.clusterVersion < PRESENCE_SINCE) return null;
+    if (machine.clusterVersion < OLDEST_SERVING_VERSION) return null;
     for (const { name, user, topic } of this.#open.keys()) {
       if (user !== "" && !book.access.permitsAt(book.access.version, user, "write", topic))
         return `${name} outlives the right of ${user}`;

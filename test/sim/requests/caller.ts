@@ -6,7 +6,7 @@
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
 import type { RequestOutcome } from "../../../src/services/requests/requests.js";
-import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import { identityOf } from "../checkers/ledger.js";
@@ -73,7 +73,7 @@ export class Caller {
     const chance = this.#chance;
     world.after(chance.around(2 * profile.whimMs), () => {
       // A cluster with an old build does not support requests.
-      this.#isServed ||= this.isCalm && history.machine.clusterVersion < REQUESTS_SINCE;
+      this.#isServed ||= this.isCalm && history.machine.clusterVersion < OLDEST_SERVING_VERSION;
       if (this.#isServed || chance.of(0.03)) this.#responder.leave();
       if (this.#isServed) return;
       this.#number += 1;

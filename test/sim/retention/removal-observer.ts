@@ -4,10 +4,8 @@
  * calculations.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
-import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.js";
-import type { WritableFormats } from "../../../src/store/writable-formats.js";
 import { intercept } from "../nodes/life.js";
 import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
@@ -44,17 +42,10 @@ export class RemovalObserver {
       return shownMs;
     });
     // The simulated payloads compress to almost nothing, and would never fill a disk.
-    const uncompressed = <Policy extends { formats: WritableFormats }>(policy: Policy): Policy =>
-      setting.profile.disks === null
-        ? policy
-        : { ...policy, formats: { ...policy.formats, compression: false } };
-    intercept(
-      store,
-      "retain",
-      (retain) => (policy) => this.#observeRound(policy, () => retain(uncompressed(policy))),
-    );
+    const mayCompress = setting.profile.disks === null;
+    intercept(store, "retain", (retain) => (policy) => this.#observeRound(policy, () => retain(policy)));
     intercept(store, "rewrite", (rewrite) => async (policy) => {
-      const outcome = await rewrite(uncompressed(policy));
+      const outcome = await rewrite({ ...policy, mayCompress });
       this.storedBytes = store.bytes();
       this.#notePacking();
       return outcome;
@@ -125,9 +116,6 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
-      backlogsCountQos0:
-        profile.disks !== null ||
-        (profile.files !== null && replica.machine.clusterVersion < COMPRESSION_SINCE),
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,

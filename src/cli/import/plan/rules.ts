@@ -72,15 +72,11 @@ export function filesOf(auth: AuthPlan, lines: readonly string[], hasGrants: boo
   };
 }
 
-/** A new cluster, which supports deny rules. */
+/** A new cluster. */
 const NEW_CLUSTER: DenyTarget = { admins: new Set(), denials: [], sharedGrants: [] };
 
-/** Translates the files as a node would. `deny` is `undefined` if its cluster version has no deny rules. */
-export function translated(
-  files: MosquittoFiles,
-  users: Iterable<string>,
-  deny: DenyTarget | undefined,
-): Imported {
+/** Translates the files as a node would.   */
+export function translated(files: MosquittoFiles, users: Iterable<string>, deny: DenyTarget): Imported {
   return importOfMosquitto(files, { hasGrants: true, users, deny, entriesMax: Number.POSITIVE_INFINITY });
 }
 
