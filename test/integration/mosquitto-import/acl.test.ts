@@ -1,4 +1,4 @@
-/** Tests the import of ACL files with deny lines: against a real mosquitto, in repeated imports, and below cluster version 11. */
+/** Tests the import of ACL files with deny lines: against a real mosquitto, and in repeated imports. */
 import { rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
@@ -94,81 +94,4 @@ it("a repeated import reports an earlier deny rule that wins over a new line, an
   const { notes } = await site.import();
   expect(notes).toMatch(/acl:3:\n.*"ann" is an administrator/);
   expect(notes).toMatch(/acl:7:\n.*deny rule for "@users" on write "d\/key".*jangada deny rm/);
-});
-
-it("deny lines become deny rules that apply to the first user too, and a dry run or a repetition changes nothing", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, admin, may } = await siteWithNode(ACL);
-  expect((await site.import(["--dry-run"])).out).toContain("would import 2 users, 2 grants and 3 deny rules");
-  expect(await admin("deny ls")).toBe("");
-  expect((await site.import()).all).not.toContain("acl:");
-  expect(await may("ann read home/hall", "ann read home/safe/1", "bob write d/1", "bob write d/key")).toEqual(
-    [true, false, true, false],
-  );
-  expect((await site.import()).out).toContain("nothing to change");
-});
-
-it("a repeated import adds new deny rules, and restores a removed one only with --replace or without its record", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, admin, may } = await siteWithNode(ACL);
-  await site.import();
-  await admin("deny rm @users write d/key");
-  site.write("acl", `${ACL}topic deny home/attic\n`);
-  expect((await site.import()).all).toMatch(
-    /0 grants and 2 deny rules.*"deny @users write d\/key"; --replace/s,
-  );
-  expect(await may("bob write d/key", "ann read home/attic")).toEqual([true, false]);
-  await site.import(["--replace"]);
-  expect(await may("bob write d/key")).toEqual([false]);
-  await admin("deny rm @users write d/key");
-  rmSync(site.path("jangada.yaml.imported"));
-  await site.import();
-  expect(await may("bob write d/key")).toEqual([false]);
-});
-
-it("a topic line beats a pattern deny, and a later user gets the pattern from the next import", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, admin, may } = await siteWithNode(`${ACL}user bob\ntopic write #\n`);
-  expect((await site.import()).notes).toMatch(
-    /acl:4:\n.*by name.*line 5.*line 7 allows "bob"; run the import again/,
-  );
-  await admin("user add eve");
-  expect(await may("bob write d/key", "ann write d/key", "ann write d/1", "eve write d/1")).toEqual([
-    true,
-    false,
-    true,
-    false,
-  ]);
-  await site.import();
-  expect(await may("eve write d/1", "eve write d/key")).toEqual([true, false]);
-});
-
-it("a repeated import reports an earlier deny rule that wins over a new line, and an administrator with deny lines", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, admin } = await siteWithNode(ACL);
-  await site.import();
-  await admin("user join ann @admins");
-  site.write("acl", `${ACL}user bob\ntopic write #\n`);
-  const { notes } = await site.import();
-  expect(notes).toMatch(/acl:3:\n.*"ann" is an administrator/);
-  expect(notes).toMatch(/acl:7:\n.*deny rule for "@users" on write "d\/key".*jangada deny rm/);
-});
-
-it("below cluster version 11, the import leaves out the lines that a deny line restricts, and says so", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, may } = await siteWithNode(ACL, { clusterVersionMax: 10 });
-  const { code, out, notes } = await site.import();
-  expect([code, out]).toEqual([0, expect.stringContaining("imported 2 users and 0 grants")]);
-  expect(notes).toMatch(/has no deny rules.*acl:2:\n.*left out for "ann".*acl:4:\n.*left out for "@users"/s);
-  expect(await may("ann read home/hall", "ann read home/safe/1")).toEqual([false, false]);
 });

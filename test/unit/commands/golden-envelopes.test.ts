@@ -12,6 +12,7 @@ import type {
   Will,
 } from "../../../src/state-machine/command.js";
 import { change, EVERY_KIND, TOKEN } from "../access/changes.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import { open, progress } from "../state-machine/session-script.js";
@@ -234,7 +235,9 @@ describe("the golden file of envelope version 2", () => {
   it.each(Object.entries(CASES))(
     "matches the encoding of the case %s, and decodes to it",
     (name, envelope) => {
-      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
+      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(
+        inCurrentFormat(golden.get(name)).toString("hex"),
+      );
       expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
     },
   );
@@ -325,7 +328,9 @@ describe.each([
   it.each(Object.entries(cases))(
     "matches the encoding of the case %s, and decodes to it",
     (name, envelope) => {
-      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
+      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(
+        inCurrentFormat(golden.get(name)).toString("hex"),
+      );
       expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
     },
   );

@@ -15,7 +15,7 @@ function pollOf(earliestMs: number, more: Partial<ClockPoll> = {}): ClockPoll {
 }
 
 function newLog() {
-  return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, clusterVersion: 9, delays: { nextNumber: 7 } };
+  return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, delays: { nextNumber: 7 } };
 }
 
 describe("the clock that keeps log time", () => {
@@ -110,15 +110,13 @@ describe("the clock that keeps log time", () => {
     );
 
     it.each([
-      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: null, counts: true },
-      { stepMs: 30_000, afterMs: 30_000, clusterVersion: 9, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 2 * HOUR_MS, clusterVersion: 9, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 8, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: START_MS, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, runningMs: null, counts: true },
+      { stepMs: 30_000, afterMs: 30_000, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 2 * HOUR_MS, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, runningMs: START_MS, counts: false },
     ])(
-      "treats a large clock correction soon after the start as downtime, from cluster version 9: %j",
-      ({ stepMs, afterMs, clusterVersion, runningMs, counts }) => {
-        log.clusterVersion = clusterVersion;
+      "treats a large clock correction soon after the start as downtime: %j",
+      ({ stepMs, afterMs, runningMs, counts }) => {
         clock.polled(pollOf(START_MS, { runningMs }));
         own.advance(afterMs);
         expect(clock.missedDowntime(clock.correction(pollOf(own.nowMs() + stepMs))!)).toEqual(

@@ -5,7 +5,7 @@ import type { Command, ConsumerSettings, JobAcknowledgement } from "../../../src
 import type { Applied, Lease } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";
-import { Driver, story } from "../state-machine/driver.js";
+import { type Driver, story } from "../state-machine/driver.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { answer, LETTER, put, started } from "./script.js";
 
@@ -52,12 +52,6 @@ const given = ({ effects }: Applied) =>
   effects.flatMap((it) => (it.kind === "leased" ? `${it.to.node}/${it.pull}: ${short(it.leases)}` : []));
 
 describe("a consumer", () => {
-  it("is rejected before cluster version 6", () => {
-    const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: 5 });
-    expect(driver.result(put(driver.machine, "c"))).toMatchObject({ code: "upgrade_pending" });
-  });
-
   it.each<[string, Partial<ConsumerSettings>, RegExp]>([
     ["a/b", {}, /name/],
     ["c", { filters: [] }, /filters/],

@@ -1,10 +1,12 @@
 /** Tests the stored formats with which cluster version 10 records drops, which every later build must read. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { dropAt, gapBetween } from "../../../src/state-machine/drops.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { progress } from "../state-machine/session-script.js";
+import { inCurrentFormat } from "./compare.js";
 import { readGolden } from "./read-golden.js";
 
 const START_MS = 1_790_000_000_000;
@@ -17,7 +19,7 @@ it("a progress command with drops is read and written", () => {
   const bytes = readGolden("drops-v10.txt").get("progress")!;
   const envelope = envelopeOf(progress(1, 1, { through: 5, drops: DROPS }));
   expect(decodeEnvelope(bytes)).toEqual(envelope);
-  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(bytes);
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(inCurrentFormat(bytes));
 });
 
 it("the state records with drops are read", () => {

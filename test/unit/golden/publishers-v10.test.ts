@@ -1,4 +1,5 @@
 /** Tests the stored formats of a message's publisher, from cluster version 10, which every later build must read. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { decodeFeedPage, encodeFeedPage } from "../../../src/replica/feed/protocol.js";
@@ -6,6 +7,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { show, topicOf } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";
+import { inCurrentFormat } from "./compare.js";
 import { ANA, ENVELOPES, MESSAGES, stateWithPublishers } from "./publishers-v10.js";
 import { readGolden } from "./read-golden.js";
 
@@ -18,11 +20,11 @@ function samplesOf(prefix: string): [string, Buffer][] {
   );
 }
 
-it.each(Object.entries(ENVELOPES))("the log entry %s is read and written in format 10", (name, envelope) => {
+it.each(Object.entries(ENVELOPES))("the log entry %s of format 10 is read and written", (name, envelope) => {
   const bytes = golden.get(`entry:${name}`)!;
   expect(bytes[0]).toBe(10);
   expect(decodeEnvelope(bytes)).toEqual(envelope);
-  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(bytes);
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(inCurrentFormat(bytes));
 });
 
 it("the records of a retained message and a closed connection are read and written", () => {
@@ -30,7 +32,7 @@ it("the records of a retained message and a closed connection are read and writt
   expect(Machine.load(records).retainedOf("t", 0)?.publisher).toEqual(ANA);
   const written = stateWithPublishers()
     .records()
-    .filter(({ value }) => value[0] === 10);
+    .filter(({ key, value }) => /^[lr]\//.test(key) && value[0] === 10);
   expect(written.map(({ key }) => key)).toEqual(["l/1/1", "r/00000001"]);
   for (const { key, value } of written) expect(Buffer.from(value)).toEqual(golden.get(`state:${key}`));
 });

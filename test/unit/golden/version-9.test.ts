@@ -1,4 +1,5 @@
 /** Tests the stored formats of cluster version 9, which every later build must read. */
+
 import { describe, expect, it } from "vitest";
 import { PRESETS } from "../../../common/notification-presets.js";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
@@ -16,6 +17,7 @@ import { timeProperties, timePropertyIn } from "../../../src/state-machine/messa
 import { decodeMeta, recordKey } from "../../../src/state-machine/records/records.js";
 import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "./compare.js";
 import { readGolden } from "./read-golden.js";
 
 const START_MS = 1_790_000_000_000;
@@ -40,7 +42,7 @@ describe("the command codec of version 9", () => {
     ["import-budget", { kind: "set-retention", rule: { ...BUDGET, bytes: 5_000_000_000 } }],
   ])("reads and writes %s", (name, command) => {
     expect(decodeEnvelope(golden.get(name)!)).toEqual(envelopeOf(command));
-    expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(inCurrentFormat(golden.get(name)));
   });
 
   it("reads the times of imported readings", () => {

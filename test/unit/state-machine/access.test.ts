@@ -9,6 +9,7 @@ import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
 import { sessionCounts, sharedCounts } from "../../support/counts.js";
 import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Driver, story } from "./driver.js";
 import { close, open, subscribe, willOf } from "./session-script.js";
@@ -22,8 +23,7 @@ const identity = loginOf("a");
 const stretches = ({ machine }: Driver) =>
   machine.sessions.byNumber(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
 
-it("an access change is applied atomically, and is rejected before cluster version 4", () => {
-  expect(new Driver().result(change(user("a")))).toMatchObject({ code: "upgrade_pending" });
+it("an access change is applied atomically", () => {
   const driver = driverWith(...EVERY_KIND);
   const many = Array.from({ length: limits.grantsPerSubjectMax }, (_, i) => grant("@g", "read", `${i}`));
   expect(driver.result(change(user("a"), grant("a", "read", "#/x")))).toMatchObject({
@@ -148,7 +148,7 @@ it("access records match the golden bytes, and load back into the same state", (
   );
   driver.checkpoint();
   const golden = [...readGolden("state-v5.txt")].map(([key, value]) => ({ key, value }));
-  expect(driver.records().map(({ key, value }) => ({ key, value: Buffer.from(value) }))).toEqual(golden);
+  expectSameRecords(driver.records(), golden);
   const loaded = Machine.load(golden.reverse());
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
   expect(loaded.sessions.byNumber(1)).toMatchObject({

@@ -3,10 +3,12 @@
 import { expect, it } from "vitest";
 import type { AccessChange, Identity } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { change, loginOf, user } from "../access/changes.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { delayOf } from "./delay-script.js";
 import { Driver, story } from "./driver.js";
@@ -31,11 +33,9 @@ function mapped(): Driver {
   return driver;
 }
 
-it("a token issuer with an admin group is rejected before cluster version 8, and other issuers are accepted", () => {
+it("a token issuer whose settings name no admin group is accepted, and makes no administrators", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
-  expect(driver.machine.supports(MAP)).toBe(false);
-  expect(driver.result(MAP)).toMatchObject({ code: "upgrade_pending" });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   for (const settings of ["{}", "null", "no JSON", '{"adminGroup":1}'])
     expect(driver.result(change({ op: "set-issuer", name: "idp", settings })).kind).toBe("done");
   expect(driver.machine.access.adminGroups.size).toBe(0);
@@ -97,9 +97,10 @@ it("the command and the record of an admin group match the golden bytes", () => 
   const envelope = encodeEnvelope({ origin: "1", incarnation: 2, sequence: 3, timeMs: 4, commands: [MAP] });
   const record = driver.records().find(({ key }) => key === "a/i/idp")!;
   expect([envelope, record.value].map((bytes) => Buffer.from(bytes).toString("hex"))).toEqual(
-    [...golden.values()].map((bytes) => bytes.toString("hex")),
+    [inCurrentFormat(golden.get("change-access")), golden.get("record:a/i/idp")!].map((bytes) =>
+      bytes.toString("hex"),
+    ),
   );
-  expect(envelope[0]).toBe(8);
   expect(decodeEnvelope(golden.get("change-access")!).commands).toEqual([MAP]);
   expect(Machine.load(driver.records()).access.permissionsOf(ANA, "").isAdmin).toBe(true);
 });

@@ -150,14 +150,6 @@ describe("rejected delayed publishes", () => {
     expect(driver.machine.stateHash()).toBe(other.machine.stateHash());
   });
 
-  it("delaying and cancelling fail with upgrade_pending before cluster version 6", () => {
-    const driver = started({}, 5);
-    expect([outcome(driver, delayOf("t", "k")), outcome(driver, cancel("t", "k"))]).toEqual(
-      Array(2).fill("upgrade_pending"),
-    );
-    expect(driver.checkpoint().filter((key) => key.startsWith("d/"))).toEqual([]);
-  });
-
   it("the quota counts each message of a batch, and a replacement that exceeds it leaves the old message in place", () => {
     const driver = started({ delayedMessagesMax: 8 });
     const commands = [

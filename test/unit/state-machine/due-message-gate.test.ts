@@ -117,9 +117,12 @@ describe("the leader's flag for a full disk (lacksCapacity)", () => {
   it("has the expected bytes, and is invalid in an envelope of version 7", () => {
     const marked = markLacksCapacity(tick);
     expect(Buffer.from(marked).toString("hex")).toBe(
-      "0808010000000300000000000000006c50c4a00100000200000000000000013156",
+      "0b08010000000300000000000000006c50c4a00100000200000000000000013156",
     );
     expect(decodeEnvelope(marked)).toEqual({ ...envelopeOf(TICK), lacksCapacity: true });
+    expect(decodeEnvelope(marked.with(0, 8))).toEqual(decodeEnvelope(marked));
+    // Release 1.3.0 writes a tick without a deadline in format 2.
+    expect(markLacksCapacity(tick.with(0, 2))).toEqual(marked);
     expect(codeOf(marked.with(0, 7))).toBe("invalid_command");
     const timed: Envelope = { ...envelopeOf(TICK), lagMs: 0, deadline: { atMs: 5, follows: true } };
     expect(decodeEnvelope(markLacksCapacity(encodeEnvelope(timed)))).toEqual({
@@ -167,9 +170,5 @@ describe("the leader's flag for a full disk (lacksCapacity)", () => {
     ]);
     disk.freeBytes = 1e9;
     expect([room.nextDueMs(), lines.length]).toEqual([driver.timeMs, 2]);
-  });
-
-  it("is not set in cluster version 7", () => {
-    expect(leader(7, 0).lacksCapacity()).toBe(false);
   });
 });

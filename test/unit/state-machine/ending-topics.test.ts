@@ -38,12 +38,6 @@ describe("an empty auto-created topic", () => {
     expect(driver.checkpoint()).toEqual(["m", "-t/00000001", "e/00000001", "o/1"]);
   });
 
-  it("is kept before cluster version 2, when nodes of the first release may be members", () => {
-    driver = new Driver();
-    driver.apply(publishOf("a", "x"));
-    expect(end("a")).toBe("");
-  });
-
   it("is kept if a message was published after the leader's check", () => {
     driver.apply(publishOf("a", "x"));
     const before = driver.machine.topics.byName("a")!;

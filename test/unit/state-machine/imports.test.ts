@@ -1,8 +1,10 @@
 /** Tests the commands that store imported readings, and that a retention rule change cannot remove such readings. */
+
 import { expect, it } from "vitest";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
 import { isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, ImportCommand } from "../../../src/state-machine/command.js";
 import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
@@ -37,13 +39,8 @@ it.each([
   [ERASE, "90020174"],
 ])("an import or erase command matches the expected bytes (case %#)", (command, hex) => {
   const bytes = Buffer.from(encodeEnvelope(envelopeOf(command)));
-  expect([bytes[0], bytes.toString("hex").slice(-hex.length)]).toEqual([9, hex]);
+  expect([bytes[0], bytes.toString("hex").slice(-hex.length)]).toEqual([OLDEST_SERVING_VERSION, hex]);
   expect(decodeEnvelope(bytes).commands).toEqual([command]);
-});
-
-it("import commands are rejected before cluster version 9", () => {
-  for (const command of [IMPORT, ERASE, { kind: "set-retention", rule: IMPORT_RULE } as const])
-    expect(driverAt(8).result(command)).toMatchObject({ code: "upgrade_pending" });
 });
 
 it("imported readings are stored under a topic name that is not a valid filter", () => {

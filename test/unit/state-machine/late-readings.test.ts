@@ -285,10 +285,7 @@ it("normal readings without timestamps cause an alarm rule's record of the topic
   expect(keys.flat().filter((key) => /^w\/0*[^0]/.test(key))).toHaveLength(6);
 });
 
-it("in cluster version 8, alarm rules evaluate late readings too, and write only records of version 8", () => {
+it("in cluster version 8, alarm rules evaluate late readings too", () => {
   const cluster = new Cluster(HOT, taken(9, START_MS), taken(1, START_MS - HOUR));
   expect(cluster.news()).toEqual([...RAISED, ...CLEARED]);
-  cluster.checkpoint();
-  const records = cluster.records().filter(({ key }) => key.startsWith("w/"));
-  expect(records.map(({ value }) => value[0])).toEqual([8, 8, 8]);
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { missingFieldProblems } from "../../../src/services/overview/health/missing-fields.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { publishOf } from "../commands/arbitrary-command.js";
 import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, WARM } from "./alarm-script.js";
 import { close, open, willOf } from "./session-script.js";
 
@@ -145,10 +145,8 @@ it("editing a missing-field rule's duration keeps its timer running, and changin
   expect(problemsOf(cluster)).toEqual([]);
 });
 
-it("the alarm condition 'is missing' needs cluster version 9, but comparing a field with that text does not", () => {
+it("a field can be compared with the text 'is missing'", () => {
   const comparison = set("text", { when: "t = is missing" });
   const cluster = new Cluster(comparison);
-  expect(cluster.result(PROBE)).toMatchObject({ code: "upgrade_pending" });
   expect(cluster.news(reports("is missing"))).toEqual(["raised d/1"]);
-  expect([comparison, PROBE].map((command) => encodeEnvelope(envelopeOf(command))[0])).toEqual([8, 9]);
 });

@@ -348,10 +348,8 @@ it("keys take memory only while they have a message", () => {
   expect(memory()).toBe(before);
 });
 
-it("the setting is refused before cluster version 11, and for an invalid name", () => {
+it("the setting is refused for an invalid name", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: 10 });
-  expect(driver.result(setShare("topic"))).toMatchObject({ code: "upgrade_pending" });
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 11 });
   for (const name of ["", "a/b", "+", "x".repeat(257)])
     expect(driver.result({ kind: "set-share", name, order: "topic", levels: 0 })).toMatchObject({

@@ -6,6 +6,7 @@ import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-versi
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Driver } from "./driver.js";
 import { open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";
@@ -62,10 +63,8 @@ it("UNSUBSCRIBE removes a filter from a history replay, and the rest of the repl
   expect(passes(driver)).toEqual([]);
 });
 
-it("subscribing with history is rejected until both the cluster and the session's stored state have been upgraded", () => {
+it("subscribing with history is rejected until the session's stored state has been upgraded", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
-  expect(connected(OLDEST_SERVING_VERSION - 1).machine.supports(past(0, "a"))).toBe(false);
-  expect(connected(OLDEST_SERVING_VERSION - 1).result(past(0, "a"))).toEqual(refusal);
   const driver = connected(2);
   driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   expect(driver.result(past(0, "a"))).toEqual(refusal);
@@ -76,13 +75,12 @@ it("subscribing with history is rejected until both the cluster and the session'
 it("a history subscription's command and record match the golden bytes", () => {
   const golden = readGolden("past-v7.txt");
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [past(300, "a")] };
-  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(golden.get("subscribe"));
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(inCurrentFormat(golden.get("subscribe")));
   expect(decodeEnvelope(golden.get("subscribe")!)).toEqual(envelope);
-  const driver = connected();
+  const driver = connected(7);
   driver.apply(past(1, "a"), subscribe(1, 1, { filter: "r" }));
   driver.checkpoint();
-  expect(Buffer.from(driver.records().find(({ key }) => key.startsWith("p/"))!.value)).toEqual(
-    golden.get("progress"),
-  );
+  const old = new Map([["p/00000001", golden.get("progress")!]]);
+  expectSameRecords(driver.records(), withGolden(driver.records(), old));
   expect(decodeProgress(golden.get("progress")!).passes).toEqual(driver.machine.sessions.byNumber(1)!.passes);
 });

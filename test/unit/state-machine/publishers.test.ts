@@ -219,12 +219,12 @@ describe.each([
   ["at cluster version 9", () => start(9)],
   ["with recording turned off", () => Object.assign(driver, { recordsPublishers: false })],
 ])("%s", (_, setUp) => {
-  it("no message gets a publisher, and no record has a format of version 10", () => {
+  it("no message gets a publisher, and no retained message or closed connection is stored with one", () => {
     setUp();
     const connect = open("phone", { identity: ANA, will: willOf("will", { retain: true }) });
     const publishers = publishersOf(connect, inSession(1, true), connect, by(ANA, delayOf("t", "k")));
     expect([...publishers, ...later(1_000)]).toEqual([null, null, null]);
-    expect(driver.records().filter(({ value }) => value[0] === 10)).toEqual([]);
+    expect(driver.records().filter(({ key, value }) => /^[lr]\//.test(key) && value[0] === 10)).toEqual([]);
   });
 });
 

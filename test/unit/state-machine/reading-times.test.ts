@@ -1,9 +1,11 @@
 /** Tests that an alarm message gives the time of a reading that is old. */
+
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command, LastReading } from "../../../src/state-machine/command.js";
 import { READING_TIMES_SINCE } from "../../../src/state-machine/replay-rules.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, taken, WARM } from "./alarm-script.js";
 import { START_MS } from "./driver.js";
@@ -81,6 +83,7 @@ it("the command and the record with a reading's time match their golden bytes", 
     watch: Buffer.from(encodeEnvelope(envelopeOf(command))),
     record: Buffer.from(record.value),
   };
-  expect(bytes).toEqual(Object.fromEntries(readGolden("alarms-v10.txt")));
-  expect(decodeEnvelope(bytes.watch).commands).toEqual([command]);
+  const golden = readGolden("alarms-v10.txt");
+  expect(bytes).toEqual({ watch: inCurrentFormat(golden.get("watch")), record: golden.get("record") });
+  expect(decodeEnvelope(golden.get("watch")!).commands).toEqual([command]);
 });

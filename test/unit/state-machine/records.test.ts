@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import {
+  decodeMeta,
   RECORD_VERSION,
   RECORD_VERSION_ACCESS,
   RECORD_VERSION_LAG,
@@ -13,6 +14,7 @@ import {
 import { sessionCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Driver, START_MS } from "./driver.js";
 import { firstGoldenDriver, goldenDriver, goneDriver, listedDriver, upkeptDriver } from "./golden-state.js";
@@ -50,7 +52,7 @@ describe("records of version 2", () => {
   it("match the golden bytes", () => {
     const driver = goldenDriver();
     driver.checkpoint();
-    expect(hex(driver.records())).toEqual(hex(goldenRecords()));
+    expectSameRecords(driver.records(), goldenRecords());
   });
 
   it("load into the state that they were written from", () => {
@@ -59,7 +61,7 @@ describe("records of version 2", () => {
     const written = driver.machine;
     const loaded = Machine.load(goldenRecords());
     expect(loaded.stateHash()).toBe(written.stateHash());
-    expect(loaded.stateHash()).toBe("f65b83c9e34deca4");
+    expect(loaded.stateHash()).toBe("b3ed38b38cad0350");
     expect(loaded.sessions.page(0, 9)).toEqual(written.sessions.page(0, 9));
     expect(loaded.nodes.up()).toEqual(written.nodes.up());
     expect(sessionCounts(loaded)).toEqual(sessionCounts(written));
@@ -68,7 +70,7 @@ describe("records of version 2", () => {
 
   it("keep a session number as a retained message's publisher if an older build wrote one", () => {
     const loaded = Machine.load(recordsIn("state-v2.txt"));
-    expect(loaded.stateHash()).toBe("a9a94f7da696495f");
+    expect(loaded.stateHash()).toBe("673b04674ff5600b");
     expect(loaded.retainedOf("set", START_MS)).toMatchObject({ sessionNumber: 1, position: 3 });
   });
 
@@ -107,7 +109,7 @@ describe("records of version 2", () => {
 it("records of a session with unacknowledged deliveries match the golden bytes, and load into the same state", () => {
   const driver = listedDriver();
   driver.checkpoint();
-  expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4-listed.txt")));
+  expectSameRecords(driver.records(), goldenRecords("state-v4-listed.txt"));
   const loaded = Machine.load(goldenRecords("state-v4-listed.txt"));
   expect(loaded.sessions.page(0, 9)).toEqual(driver.machine.sessions.page(0, 9));
   expect(loaded.sessions.byNumber(1)).toMatchObject({
@@ -121,7 +123,7 @@ describe("records of version 3", () => {
   it("match the golden bytes, and load into the same state", () => {
     const driver = goneDriver();
     driver.checkpoint();
-    expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v3.txt")));
+    expectSameRecords(driver.records(), goldenRecords("state-v3.txt"));
     const loaded = Machine.load(goldenRecords("state-v3.txt"));
     expect(loaded.stateHash()).toBe(driver.machine.stateHash());
     expect(loaded.sessions.byNumber(1)?.passes.map(({ gone }) => gone)).toEqual([[], [2, 3]]);
@@ -148,7 +150,7 @@ describe("records of cluster version 2", () => {
   it("match the golden bytes, and load into the same state", () => {
     const driver = upkeptDriver();
     driver.checkpoint();
-    expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4.txt")));
+    expectSameRecords(driver.records(), goldenRecords("state-v4.txt"));
     const loaded = Machine.load(goldenRecords("state-v4.txt"));
     expect(loaded.stateHash()).toBe(driver.machine.stateHash());
   });
@@ -176,8 +178,13 @@ describe("the meta record of a cluster whose event id tag has changed", () => {
 
   it("matches the expected bytes", () => {
     expect(Buffer.from(renewed().value).toString("hex")).toBe(
-      "030280d8c1a28c340202010470347930010101046b33783901",
+      "050280d8c1a28c340202010470347930010101046b337839010100",
     );
+  });
+
+  it("is read from format version 3", () => {
+    const old = Buffer.from("030280d8c1a28c340202010470347930010101046b33783901", "hex");
+    expect(decodeMeta(old)).toEqual(decodeMeta(renewed().value));
   });
 
   it("fails with store_corrupt if truncated or too long", () => {

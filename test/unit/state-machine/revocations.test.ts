@@ -171,21 +171,6 @@ it("revocations follow their rules in seeded runs", () => {
   expect(seen.size).toBe(3);
 });
 
-it("revocations, deny rules and the new issuer settings are refused before cluster version 11", () => {
-  const driver = driverAt(10);
-  const commands: Command[] = [
-    revoke("shop", "user", "ana", 1_000),
-    { kind: "restore-tokens", issuer: "shop", by: "user", key: "ana" },
-    change(deny("ana", "read", "#")),
-    change(issuerOf("shop", { forbidDelayed: true })),
-    change(issuerOf("shop", { revoker: "back-end" })),
-  ];
-  for (const command of commands) {
-    expect(driver.machine.supports(command)).toBe(false);
-    expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
-  }
-});
-
 it("forbidding delayed messages stops an issuer's earlier ones, but not its wills or another issuer's", () => {
   const driver = driverAt(11);
   const [ana, bo] = [tokenOf("shop", "ana", 1, "a"), tokenOf("other", "bo", 1, "b")];

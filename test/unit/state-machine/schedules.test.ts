@@ -1,4 +1,5 @@
 /** Tests schedules in the state machine, from cluster version 7. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -7,6 +8,7 @@ import { decodeDelay } from "../../../src/state-machine/delays/delay-records.js"
 import { Machine } from "../../../src/state-machine/machine.js";
 import { recordsOf } from "../../support/kept-records.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { cronOf, delayOf, everyOf } from "./delay-script.js";
 import { appended, Driver, START_MS } from "./driver.js";
@@ -44,15 +46,6 @@ function at(driver: Driver, ms: number, ...commands: Command[]) {
 }
 
 const dueOf = ({ machine }: Driver): number[] => [...machine.delayed()].map(({ dueMs }) => dueMs - START_MS);
-
-it("schedule commands are rejected before cluster version 7", () => {
-  const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
-  for (const command of [EVERY, cron(1), recur(started(EVERY))]) {
-    expect(driver.machine.supports(command)).toBe(false);
-    expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
-  }
-});
 
 describe.each([
   ["a period", EVERY],
@@ -208,25 +201,26 @@ describe("the stored formats of schedules", () => {
     "match the golden bytes for the %s command",
     (name, command) => {
       const bytes = golden.get(name)!;
-      expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(bytes);
-      expect(Buffer.from(encodeEnvelope(decodeEnvelope(bytes)))).toEqual(bytes);
+      expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(inCurrentFormat(bytes));
+      expect(Buffer.from(encodeEnvelope(decodeEnvelope(bytes)))).toEqual(inCurrentFormat(bytes));
     },
   );
 
-  it("match the golden bytes for a recur command with last missed times, which needs cluster version 8", () => {
+  it("match the golden bytes for a recur command with last missed times", () => {
     const occurrences = [{ number: 1, dueMs: START_MS, nextMs: START_MS + 2_000, lastMs: START_MS + 1_000 }];
     const command: Command = { kind: "recur", occurrences, delaysThroughMs: START_MS + 1_500 };
     const bytes = readGolden("schedules-v8.txt").get("recur")!;
-    expect(Buffer.from(encodeEnvelope(envelopeOf(command))).toString("hex")).toEqual(bytes.toString("hex"));
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command))).toString("hex")).toEqual(
+      inCurrentFormat(bytes).toString("hex"),
+    );
     expect(decodeEnvelope(bytes).commands).toEqual([command]);
-    expect(started().result(command)).toMatchObject({ code: "upgrade_pending" });
   });
 
   it.each(schedules)("match the golden bytes for the record of a new %s schedule", (name, command) => {
     const driver = started(command);
     driver.checkpoint();
-    const record = driver.records().find(({ key }) => key === "d/00000001");
-    expect(Buffer.from(record!.value)).toEqual(golden.get(`${name}-record`));
+    const old = new Map([["d/00000001", golden.get(`${name}-record`)!]]);
+    expectSameRecords(driver.records(), withGolden(driver.records(), old));
     driver.restart();
     expect([...driver.machine.delayed()]).toMatchObject([{ schedule: command.schedule }]);
   });
@@ -237,9 +231,8 @@ describe("the stored formats of schedules", () => {
       const driver = started(command);
       at(driver, 1_000, recur(driver));
       driver.checkpoint();
-      const record = driver.records().find(({ key }) => key === "d/00000001");
       const bytes = golden.get(`${name}-occurred-record`)!;
-      expect(Buffer.from(record!.value)).toEqual(bytes);
+      expectSameRecords(driver.records(), withGolden(driver.records(), new Map([["d/00000001", bytes]])));
       expect(decodeDelay(bytes)).toMatchObject({
         dueMs: START_MS + 2_000,
         schedule: command.schedule,

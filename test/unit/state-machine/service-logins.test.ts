@@ -3,11 +3,13 @@
 import { expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { sessionCounts } from "../../support/counts.js";
 import { change, grant, loginOf, user } from "../access/changes.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords, inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { delayOf } from "./delay-script.js";
 import { Driver, story } from "./driver.js";
@@ -32,12 +34,9 @@ function served(): Driver {
   return driver;
 }
 
-it("before cluster version 7, a login service is rejected and its identities have no permissions", () => {
+it("until a login service is in use, its identities have no permissions", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
-  expect(driver.machine.supports(USE)).toBe(false);
-  expect(driver.machine.supports(open("c", { identity: ANA }))).toBe(false);
-  expect(driver.result(USE)).toMatchObject({ code: "upgrade_pending" });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   expect(driver.machine.access).toMatchObject({ isClosed: false, usesLoginService: false });
   expect(driver.machine.access.admits(ANA)).toBe(false);
   expect(driver.machine.access.permissionsOf(ANA, "").read).toEqual([]);
@@ -118,12 +117,15 @@ it("the commands and records of a login service match the golden bytes", () => {
   const driver = served();
   driver.apply(open("c", { identity: ANA }));
   driver.checkpoint();
-  const written = new Map([
-    ...OPENING.map((command) => [command.kind, encodeEnvelope({ ...head, commands: [command] })] as const),
-    ...driver.records().map(({ key, value }) => [`record:${key}`, value] as const),
-  ]);
-  expect(new Map([...written].map(([name, bytes]) => [name, Buffer.from(bytes)]))).toEqual(golden);
+  const records = [...golden].filter(([name]) => name.startsWith("record:"));
+  expectSameRecords(
+    driver.records(),
+    records.map(([name, value]) => ({ key: name.replace("record:", ""), value })),
+  );
   for (const command of OPENING) {
+    expect(Buffer.from(encodeEnvelope({ ...head, commands: [command] }))).toEqual(
+      inCurrentFormat(golden.get(command.kind)),
+    );
     expect(golden.get(command.kind)![0]).toBe(7);
     expect(decodeEnvelope(golden.get(command.kind)!).commands).toEqual([command]);
   }

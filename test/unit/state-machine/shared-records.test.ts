@@ -11,6 +11,7 @@ import {
 } from "../../../src/state-machine/shared-subscriptions/shared-records.js";
 import { sharedCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
+import { expectSameRecords } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { ShareScript } from "./share-script.js";
 
@@ -53,8 +54,10 @@ describe("version 2 records of shared subscriptions", () => {
   it("match the golden bytes", () => {
     const { driver } = goldenScript();
     driver.checkpoint();
-    const hex = driver.records().map(({ key, value }) => `${key} ${Buffer.from(value).toString("hex")}`);
-    expect(hex).toEqual([...golden].map(([key, value]) => `${key} ${value.toString("hex")}`));
+    expectSameRecords(
+      driver.records(),
+      [...golden].map(([key, value]) => ({ key, value })),
+    );
   });
 
   it("load in any order into the state that they were written from", () => {

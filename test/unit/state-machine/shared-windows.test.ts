@@ -1,7 +1,9 @@
 /** Tests how a member of a shared subscription reports its capacity and returns unsent messages, and how both are stored. */
+
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { SessionProgress } from "../../../src/state-machine/command.js";
 import {
   decodeMember,
@@ -45,11 +47,14 @@ test("cluster version 5 ignores a shared subscription member's reported capacity
   expect(script.publish(2, 2)).toBe("b 4q2; a 5q2");
 });
 
-test("a progress report that includes a shared subscription member's capacity needs envelope version 6", () => {
+test("a progress report that includes a shared subscription member's capacity matches the expected bytes", () => {
   const commands = [progress(1, 2, { source: 5, window: 0, begun: [7, 8] })];
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands };
   const bytes = Buffer.from(encodeEnvelope(envelope));
-  expect([bytes[0], bytes.subarray(32).toString("hex")]).toEqual([6, "3e01c101020500020708"]);
+  expect([bytes[0], bytes.subarray(32).toString("hex")]).toEqual([
+    OLDEST_SERVING_VERSION,
+    "3e01c101020500020708",
+  ]);
   expect(decodeEnvelope(bytes)).toEqual(envelope);
 });
 
