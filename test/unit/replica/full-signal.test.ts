@@ -1,10 +1,12 @@
 /** Tests that alarms for silent topics are paused while the node rejects a user's writes because its disk is full. */
+
 import { expect, it } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { DiskStatus } from "../../../src/replica/admission/check.js";
 import { FullSignal } from "../../../src/replica/admission/full-signal.js";
 import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { admissionOf } from "../../support/admission.js";
@@ -14,8 +16,8 @@ import { publish } from "../state-machine/fleet-commands.js";
 import { by, loginOf, withUsers } from "../state-machine/user-script.js";
 
 /** Creates a node with an alarm for one minute of silence. The user "fleet" has used up its disk quota there. */
-function node(behaviour = 9) {
-  const driver = withUsers({}, ["fleet", "ana"], behaviour);
+function node() {
+  const driver = withUsers({}, ["fleet", "ana"], OLDEST_SERVING_VERSION);
   const settings = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
   driver.apply(
     { kind: "set-alarm", name: "quiet", settings },
@@ -97,12 +99,6 @@ it("silence alarms paused by a full disk resume when the user stops trying to wr
   const { fullSignal, run } = node();
   run(1, "fleet/1");
   expect([run(370).length, fullSignal.isFull]).toEqual([3, false]);
-});
-
-it("in cluster version 8, a full disk causes no command to pause silence alarms", () => {
-  const { submitted, fullSignal, run } = node(8);
-  run(120, "fleet/1");
-  expect([submitted, fullSignal.isFull]).toEqual([[], true]);
 });
 
 it("the command that restarts the timers of silence alarms matches the golden bytes", () => {

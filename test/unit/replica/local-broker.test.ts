@@ -5,6 +5,7 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import { AccessEvents } from "../../../src/replica/client-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -36,6 +37,7 @@ class Home {
       recentBytesMax,
     });
     const { driver, store } = this;
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
     this.broker = new LocalBroker({
       scheduler: systemScheduler,
       schemas: { revision: 0, checked: (command) => command },
@@ -173,18 +175,16 @@ it.each([
     const results: unknown[] = [];
     home.wallOffsetMs = offsetMs;
     broker.submit(delayOf("t", "k"), (result) => results.push(result));
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
-    broker.submit(delayOf("t", "k"), (result) => results.push(result));
-    expect(results).toMatchObject([{ code: "upgrade_pending" }, { dueMs: driver.timeMs + afterMs }]);
+    expect(results).toMatchObject([{ dueMs: driver.timeMs + afterMs }]);
   },
 );
 
 it("a command that an older member could not read is rejected with upgrade_pending", () => {
   const { driver, broker } = new Home(0);
   const results: unknown[] = [];
-  const logOut = { kind: "log-out", user: "ann", cookie: "c", expiresAtMs: 1 } as const;
-  broker.submit(logOut, (result) => results.push(result));
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
-  broker.submit(logOut, (result) => results.push(result));
-  expect(results).toEqual([{ kind: "failed", code: "upgrade_pending" }, { kind: "done" }]);
+  const cancel = { kind: "cancel-delay", topic: "t", key: "k", user: "ann" } as const;
+  broker.submit(cancel, (result) => results.push(result));
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: SAFE_ACCESS_SINCE });
+  broker.submit(cancel, (result) => results.push(result));
+  expect(results).toMatchObject([{ code: "upgrade_pending" }, { code: "delayed_not_found" }]);
 });

@@ -80,13 +80,6 @@ describe("requests over HTTP, with a fake broker", () => {
     return { broker, clock, requests, host };
   }
 
-  it("requests and replies are rejected until all members support them", async () => {
-    const { broker, host } = await hosted(OLDEST_SERVING_VERSION - 1);
-    expect(await said(call(host, "now"))).toBe("503 upgrade_pending");
-    expect(broker.commands).toEqual([]);
-    expect(broker.machine.supports(REPLY)).toBe(false);
-  });
-
   it("a request fails with no_reply only once log time has reached its expiry", async () => {
     const { broker, clock, requests, host } = await hosted();
     broker.holdCommits();

@@ -301,21 +301,21 @@ describe("credential guessing", () => {
   );
 });
 
-it("logins through a login service fail as not ready until the cluster is upgraded, and then work", async () => {
+it("logins through a login service fail as not ready until the cluster has stored that it uses one", async () => {
   const { service, clock, asked } = staged(byPassword);
   const state = new Machine();
   const { access } = state;
-  let isOld = true;
+  let isRefusing = true;
   const submit: ConstructorParameters<typeof ServiceAuthenticator>[1]["submit"] = (command, done) => {
-    if (!isOld && command.kind === "change-access") access.advance(command.changes);
-    done(isOld ? { kind: "failed", code: "upgrade_pending" } : { kind: "done" });
+    if (!isRefusing && command.kind === "change-access") access.advance(command.changes);
+    done(isRefusing ? { kind: "failed", code: "no_leader" } : { kind: "done" });
   };
   const logins = new ServiceAuthenticator(service, { state, submit }, clock, silentLogger);
   await expect(logins.logIn(QUESTION)).rejects.toMatchObject({
     code: "not_ready",
-    message: expect.stringMatching(/finish the upgrade/),
+    message: expect.stringMatching(/not in use yet \(no_leader\)/),
   });
-  isOld = false;
+  isRefusing = false;
   clock.advance(1_000);
   expect([access.isClosed, access.key !== "", asked]).toEqual([true, true, []]);
   expect(await logins.logIn(QUESTION)).toMatchObject({ by: "service", user: "ana" });

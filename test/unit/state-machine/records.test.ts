@@ -27,9 +27,6 @@ const recordsIn = (...files: string[]): StateRecord[] => {
 const goldenRecords = (file?: string): StateRecord[] =>
   file === undefined ? recordsIn("state-v2.txt", "state-v2-clients.txt") : recordsIn(file);
 
-const hex = (records: readonly StateRecord[]): string[] =>
-  records.map(({ key, value }) => `${key} ${Buffer.from(value).toString("hex")}`);
-
 /** The code of the error that loading gives, or "none". */
 function codeOf(records: readonly StateRecord[]): string {
   return fatalCodeOf(() => Machine.load(records));

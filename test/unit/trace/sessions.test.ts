@@ -1,8 +1,10 @@
 /** Tests what a trace derives from sessions and shared subscriptions, and the limits on what it records. */
+
 import { describe, expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { traceShared } from "../../../src/services/trace/shared-trace.js";
 import { deliveriesTo } from "../../../src/services/trace/trace.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { dropAt, gapBetween } from "../../../src/state-machine/drops.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
@@ -75,7 +77,7 @@ describe("a trace to a persistent session", () => {
     ]);
   });
 
-  it("says unknown for a message that it passed before the upgrade, and changes no record until then", async () => {
+  it("says unknown for a message that it passed before the upgrade", async () => {
     const stage = subscribed(9);
     const [passed, waiting] = publishMany(stage, 2) as [StoredMessage, StoredMessage];
     stage.apply(progress(1, 1, { through: 1 }), open("gone"), subscribe(2, 1, { filter: "a" }));
@@ -83,12 +85,11 @@ describe("a trace to a persistent session", () => {
       open("gone", { cleanStart: true, expirySeconds: 0 }),
       subscribe(1, 1, { filter: "$share", share: "s" }),
     );
+    stage.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
     expect(await stage.trace("d", passed, waiting)).toEqual([
       "unknown not_recorded",
       "pending unacknowledged",
     ]);
-    expect(stage.records().filter(({ value }) => value[0] === 10)).toEqual([]);
-    stage.apply({ kind: "adopt-behaviour", clusterVersion: 10 });
     const later = stage.publish("a");
     stage.apply(progress(1, 1, { through: 3 }));
     expect(await stage.trace("d", passed, waiting, later)).toEqual([

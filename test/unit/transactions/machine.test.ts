@@ -54,14 +54,6 @@ function setUp(options: MachineOptions = {}, behaviour = 7) {
   return { driver, outcomes };
 }
 
-it("a transaction is rejected before cluster version 7", () => {
-  const { driver, outcomes } = setUp({}, 6);
-  expect([driver.machine.supports(when([])), outcomes(when([], set("a", "1")))]).toEqual([
-    false,
-    "upgrade_pending",
-  ]);
-});
-
 it("a transaction treats an expired retained value as absent, and a merge patch keeps the value's expiry", () => {
   const { driver, outcomes } = setUp();
   driver.apply(when([], set("lock", "{}", 5)));

@@ -51,7 +51,7 @@ const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World, client: Client
   [1, (_, client) => client.lost()],
   [8, (_, client) => reconnect(client)],
   [1, (world) => world.die()],
-  [1, (world) => world.state.adopt(3)],
+  [1, (world) => world.state.adopt(OLDEST_SERVING_VERSION)],
   [1, (_, client) => client.connect()],
 ];
 

@@ -1,6 +1,8 @@
 /** Tests deliveries that need a substitute packet id, because the id derived from their position is already in use. */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
+import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.js";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";
@@ -182,7 +184,7 @@ describe.each([1, 2] as const)(
       peer.subscribe(...both);
       nodes.node.publish("x/a", { qos });
       expect(peer.receive()).toEqual([`PUBLISH x/a m1 q${qos} id=1 subscriptionIdentifier=[1,2]`]);
-      nodes.state.adopt(3);
+      nodes.state.adopt(OLDEST_SERVING_VERSION);
       for (const _ of ["before the session has an in-flight table", "after"]) {
         nodes.die();
         expect(nodes.connect().receive()).toEqual([

@@ -138,7 +138,7 @@ describe("after a node crash", () => {
     expect(peer.receive()).toEqual(["PUBREL 1"]);
   });
 
-  test("in cluster version 2, a packet id is reused only after the previous message's acknowledgement is committed", () => {
+  test("without an in-flight table,  a packet id is reused only after the previous message's acknowledgement is committed", () => {
     nodes = new Succession(2);
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
@@ -246,7 +246,7 @@ describe("a session's delivery progress", () => {
     expect(peer.state.subscriptions).toEqual([]);
   });
 
-  test("in cluster version 2, stalls after a bounded number of messages if one PUBACK is missing", () => {
+  test("without an in-flight table,  stalls after a bounded number of messages if one PUBACK is missing", () => {
     nodes = new Succession(2);
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));

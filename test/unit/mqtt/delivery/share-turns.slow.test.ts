@@ -267,21 +267,3 @@ test("a client's shared subscriptions take turns even when their messages are re
   one.read();
   expect(one.payloads).toEqual(["m1", "m2", "m3", "m4", "m5", "m6"]);
 });
-
-test("before cluster version 6, a client that leaves a shared subscription keeps the messages assigned to it", () => {
-  begin(5);
-  const one = new Worker("one", { receiveMax: 1 }, share("jobs", 1), options("cmd", 1));
-  node.publish("jobs", { count: 300 });
-  one.read();
-  expect(one.state.shared).toHaveLength(limits.sharedOutstandingMax);
-  node.publish("cmd");
-  new Worker("two", {}, share("jobs", 1));
-  one.unsubscribe("jobs", "s");
-  one.work(2);
-  expect(one.got("cmd")).toEqual(["m301"]);
-  one.work(300);
-  one.disconnect();
-  expect(one.got("jobs")).toEqual(range(1, 256));
-  const entries = node.submitted.flatMap((command) => (command.kind === "progress" ? command.entries : []));
-  expect(entries.filter((entry) => "window" in entry || "begun" in entry)).toEqual([]);
-});

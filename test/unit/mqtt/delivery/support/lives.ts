@@ -2,10 +2,12 @@
  * Clients and their node for seeded random runs. Clients remember their QoS 2 packet ids and check every packet on arrival. A lost
  * connection drops the packets in transit in both directions, and a node crash drops uncommitted commands.
  */
+
 import type { Packet } from "mqtt-packet";
 import { expect } from "vitest";
 import { filterMatches } from "../../../../../src/base/topic-names/topic-name.js";
 import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
+import { OLDEST_SERVING_VERSION } from "../../../../../src/state-machine/cluster-version.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { StoredMessage } from "../../../../../src/state-machine/message.js";
 import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
@@ -57,7 +59,7 @@ export class World {
     this.unit = seededRandom(seed).unit;
     Object.assign(scale, REAL, isNarrow ? NARROW : {});
     this.packetIds = this.pick([3, 7, 31]);
-    this.state = new Replicated(this.pick([2, 3, 3]));
+    this.state = new Replicated(this.pick([2, OLDEST_SERVING_VERSION, OLDEST_SERVING_VERSION]));
     this.replaced = REPLACED.slice(0, isNarrow ? REPLACED.length : 3);
     this.node = this.#start();
     this.server = new TestServer(this.node, this.packetIds);

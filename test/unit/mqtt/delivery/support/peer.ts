@@ -10,6 +10,7 @@ import {
 } from "../../../../../src/protocols/mqtt/delivery/context.js";
 import { MqttDelivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
+import { INFLIGHT_TABLE_SINCE } from "../../../../../src/state-machine/replay-rules.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
 import { CountingMetrics } from "../../../../integration/mqtt/support/server.js";
 import type { TestNode } from "./node.js";
@@ -123,6 +124,12 @@ export class Peer {
       topicAliasMax: options.topicAliasMax ?? 0,
       onFailed: (error) => this.failures.push(error),
     });
+    // To leave a session as the first release did, start no in-flight table until the cluster has been upgraded.
+    const { exchanges } = this.delivery;
+    const startInflightTable = exchanges.startInflightTable.bind(exchanges);
+    exchanges.startInflightTable = () => {
+      if (this.node.state.clusterVersion >= INFLIGHT_TABLE_SINCE) startInflightTable();
+    };
     this.node.members.set(session.number, (items) => this.delivery.assigned(items));
     this.delivery.resume(session);
   }
