@@ -130,6 +130,7 @@ describe("the subscriptions of a persistent session", () => {
 
   it("get 0x97 (quota exceeded) over the subscription limit (3.9.3)", async () => {
     await server.close();
+    // The state machine has a limit of its own, which is small enough for a test only under its first rules.
     server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     client = await connected(server.port, "c", KEPT);
     const many = Array.from(
