@@ -11,6 +11,8 @@ import { OldCluster, positionOf, VERSIONS } from "./old-data/old-cluster.js";
 import { SLOWLY } from "./old-data/site.js";
 
 const CURRENT = builtFile("jangada.js");
+/** The lowest value of `--snapshot-log-bytes`. */
+const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 it("every release is tested", () => {
   expect([...VERSIONS.keys()]).toEqual(expect.arrayContaining([...RELEASES.keys()]));
@@ -22,9 +24,15 @@ it.each([...VERSIONS.keys()])(
     const old = await OldCluster.start(release);
     const { cluster, testbed } = old;
 
+    // A node takes a snapshot at startup if its log has twice the size at which one is due.
+    const leader = old.siteOf(await cluster.leader());
+    for (let count = 0; count < 4; count += 1)
+      await leader.publish("filler", "x".repeat(SNAPSHOT_LOG_BYTES / 2));
+
     // The first member to be killed gets the later rounds from a peer, so this build applies their log entries.
     await old.writeFeatures("first");
-    await (await cluster.follower()).kill();
+    const lagging = await cluster.follower();
+    await lagging.kill();
     await old.writeFeatures("second");
     if (old.hasBackups) await old.backUp(await cluster.follower());
     await old.writeFeatures("third");
@@ -34,6 +42,14 @@ it.each([...VERSIONS.keys()])(
     const positions = await Promise.all(cluster.nodes.map(positionOf));
     expect(new Set(positions.map(({ checkpoint }) => checkpoint)).size, "different checkpoints").toBe(3);
     expect(new Set(positions.map(({ logEnd }) => logEnd)).size, "different ends of the logs").toBe(3);
+
+    // Alone, the lagging member stays at the old cluster version. It writes a checkpoint there with this build, from
+    // which it later has to continue with the old entries.
+    testbed.give(lagging.id, CURRENT, ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)]);
+    const alone = await lagging.spawn();
+    await alone
+      .waitForLine((line) => line.includes("snapshot taken") || undefined, SLOWLY.timeout, "a snapshot")
+      .finally(() => alone.stop("SIGKILL"));
 
     for (const { id } of cluster.nodes) testbed.give(id, CURRENT);
     await Promise.all(cluster.nodes.map((member) => member.start()));
