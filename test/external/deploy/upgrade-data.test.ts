@@ -24,7 +24,11 @@ it.each([...VERSIONS.keys()])(
     const old = await OldCluster.start(release);
     const { cluster, testbed } = old;
 
-    await old.siteOf(cluster.node(1)).publish("filler", "x".repeat(SNAPSHOT_LOG_BYTES));
+    // A node takes a snapshot at startup if its log has twice the size at which one is due.
+    const leader = old.siteOf(await cluster.leader());
+    for (let count = 0; count < 4; count += 1)
+      await leader.publish("filler", "x".repeat(SNAPSHOT_LOG_BYTES / 2));
+
     // The first member to be killed gets the later rounds from a peer, so this build applies their log entries.
     await old.writeFeatures("first");
     const lagging = await cluster.follower();
