@@ -55,6 +55,7 @@ it("a member waits among those of 1.2.0, and a majority of this build opens the 
   // The third member's checkpoint is below the cluster's version, and a new member replays the log from version 1.
   await third.start();
   await old.checkFeatures([third]);
+  testbed.give(cluster.nodes.length + 1, CURRENT);
   await old.siteOf(await cluster.add()).publish("joined", "yes");
 });
 
