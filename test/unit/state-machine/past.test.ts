@@ -1,10 +1,12 @@
 /** Tests persistent sessions that subscribe with history: the state of the replay, and the bytes of its command and record. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { HISTORY_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { Driver } from "./driver.js";
 import { open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";
@@ -20,7 +22,7 @@ function past(pastAfter: number, ...filters: string[]): Command {
 }
 
 /** Connects a client and publishes three messages. The one on "r" is retained. */
-function connected(clusterVersion = HISTORY_SINCE): Driver {
+function connected(clusterVersion = OLDEST_SERVING_VERSION): Driver {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion });
   driver.apply(
@@ -61,12 +63,10 @@ it("UNSUBSCRIBE removes a filter from a history replay, and the rest of the repl
   expect(passes(driver)).toEqual([]);
 });
 
-it("subscribing with history is rejected until both the cluster and the session's stored state have been upgraded", () => {
+it("subscribing with history is rejected until the session's stored state has been upgraded", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
-  expect(connected(HISTORY_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
-  expect(connected(HISTORY_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
   const driver = connected(2);
-  driver.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   expect(driver.result(past(0, "a"))).toEqual(refusal);
   driver.apply(progress(1, 1, { inflight: { through: 0, exchanges: [] } }), past(0, "a"));
   expect(passes(driver)).toEqual(["a (0, 3]"]);
@@ -75,13 +75,12 @@ it("subscribing with history is rejected until both the cluster and the session'
 it("a history subscription's command and record match the golden bytes", () => {
   const golden = readGolden("past-v7.txt");
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [past(300, "a")] };
-  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(golden.get("subscribe"));
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(inCurrentFormat(golden.get("subscribe")));
   expect(decodeEnvelope(golden.get("subscribe")!)).toEqual(envelope);
-  const driver = connected();
+  const driver = connected(7);
   driver.apply(past(1, "a"), subscribe(1, 1, { filter: "r" }));
   driver.checkpoint();
-  expect(Buffer.from(driver.records().find(({ key }) => key.startsWith("p/"))!.value)).toEqual(
-    golden.get("progress"),
-  );
+  const old = new Map([["p/00000001", golden.get("progress")!]]);
+  expectSameRecords(driver.records(), withGolden(driver.records(), old));
   expect(decodeProgress(golden.get("progress")!).passes).toEqual(driver.machine.sessions.byNumber(1)!.passes);
 });
