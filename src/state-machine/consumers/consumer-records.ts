@@ -10,14 +10,14 @@
  *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber
  *                        (jobs | aside) count pull... [bridge]
  *
- * `jobs` are the messages that the consumer has read but not finished. Before format version 8 they were in the
- * main record. They are now split over separate page records:
+ * `jobs` are the messages that the consumer has read but not finished. At cluster version 6 they are in the
+ * main record. From cluster version 7 they are split over separate page records:
  *
  *     j/<number>/<page>  jobs
  *     jobs               count (number flags position topicId lane bytes lease attempt dueMs [reason]
  *                        [blamedFrom])...
  *
- * From format version 8, the main record holds the state of failure handling (`aside`) instead. Its
+ * The main record then has format version 8, and holds the state of failure handling (`aside`) instead. Its
  * first list has the dead letters already handled, and its second those of jobs that timed out:
  *
  *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count
@@ -94,11 +94,11 @@ export function writeChangesOf(out: RecordBatch, consumer: ConsumerState, exists
     table.changedPages = null;
     return true;
   }
-  table.changedPages ??= pagesOf(table);
-  for (const page of table.changedPages) {
+  if (consumer.setsAside) table.changedPages ??= pagesOf(table);
+  for (const page of table.changedPages ?? []) {
     if (out.isFull) return false;
     writePage(out, consumer, page);
-    table.changedPages.delete(page);
+    table.changedPages?.delete(page);
   }
   if (out.isFull) return false;
   if (exists) writeConsumer(out, consumer);
@@ -107,7 +107,7 @@ export function writeChangesOf(out: RecordBatch, consumer: ConsumerState, exists
 }
 
 export function writeAllOf(out: RecordBatch, consumer: ConsumerState): void {
-  for (const page of pagesOf(consumer.table)) writePage(out, consumer, page);
+  if (consumer.setsAside) for (const page of pagesOf(consumer.table)) writePage(out, consumer, page);
   writeConsumer(out, consumer);
 }
 
@@ -133,7 +133,7 @@ function writePage(out: RecordBatch, { number, table }: ConsumerState, page: num
   }
   out.writer.byte(RECORD_VERSION);
   out.writer.varint(jobs.length);
-  for (const job of jobs) writeJob(out.writer, job);
+  for (const job of jobs) writeJob(out.writer, job, true);
   out.put(pageKey(number, page));
 }
 
@@ -173,9 +173,10 @@ function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
 }
 
 function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
-  const { lastError, table, pulls, letters, history, permissions } = consumer;
+  const { lastError, table, pulls, letters, setsAside, history, permissions } = consumer;
   const hasPermissions = !permissions.isEmpty || pulls.some(({ denied }) => denied.length > 0);
-  writer.byte(hasPermissions ? RECORD_VERSION_WITHHELD : RECORD_VERSION_DROPS);
+  if (hasPermissions) writer.byte(RECORD_VERSION_WITHHELD);
+  else writer.byte(setsAside ? RECORD_VERSION_DROPS : RECORD_VERSION);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
   writeConsumerSettings(writer, consumer.settings);
@@ -194,8 +195,16 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   writer.varint(letters.redrivenThrough);
   for (const name of COUNTS) writer.varint(consumer.counts[name]);
   writer.varint(table.nextNumber);
-  writeAside(writer, consumer);
-  history.write(writer);
+  if (setsAside) {
+    writeAside(writer, consumer);
+    history.write(writer);
+  } else {
+    // A member that has replayed its log at cluster version 6 may be started with release 1.3.0 next. That release
+    // would move the jobs back into this record without deleting their pages, and then fail to load its state.
+
+    writer.varint(table.size);
+    for (const job of table.all()) writeJob(writer, job, false);
+  }
   if (hasPermissions) permissions.write(writer);
   writer.varint(pulls.length);
   for (const { owner, pull, max, untilMs, denied } of pulls) {
@@ -285,9 +294,13 @@ function readAside(reader: ByteReader, consumer: ConsumerState): void {
   table.changedPages = new Set();
 }
 
-function writeJob(writer: ByteWriter, job: JobState): void {
+/**
+ * Encodes a consumer's job for saving to disk. `isInPage` selects the current format, which saves the failure
+ * reason of every failed job. The older format saves it only for a job about to become a dead letter.
+ */
+function writeJob(writer: ByteWriter, job: JobState, isInPage: boolean): void {
   const state = JOB_STATES.indexOf(job.state);
-  const hasFailed = job.reason !== "";
+  const hasFailed = isInPage && job.reason !== "";
   let flags = (state & STATE_BITS) | (state > STATE_BITS ? LATER_STATE : 0);
   if (job.isRedriven) flags |= REDRIVEN;
   if (job.isAlone) flags |= ALONE;

@@ -240,9 +240,9 @@ function spendAttempt(consumer: ConsumerState, job: JobState, restMs: number, no
 
 function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
   consumer.counts.retried += 1;
-  // Forget why the job failed if the cluster is still at version 6, which is what `!setsAside` means. The
-  // builds of that version did not save the reason to disk, so keeping it would make this node's state differ
-  // from that of a node with a later checkpoint.
+  // Forget why the job failed if the cluster is still at version 6, which is what `!setsAside` means. That
+  // version does not save the reason to disk, so keeping it would make this node's state differ from that of
+  // a restarted node.
   if (!consumer.setsAside) consumer.table.setReason(job, "");
   if (restMs === 0) consumer.move(job, "waiting");
   else rest(consumer, job, restMs, nowMs);

@@ -5,7 +5,6 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
-import { keepChanges, recordsOf } from "../../support/kept-records.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -55,7 +54,7 @@ it.each(COMMANDS)("the $kind command matches the golden bytes", (command) => {
   expect(decodeEnvelope(golden.get(command.kind)!).commands).toEqual([command]);
 });
 
-it("a consumer's record from cluster version 6 loads from the golden bytes, and survives the upgrade to version 7", () => {
+it("a consumer's record from cluster version 6 matches the golden bytes, and survives the upgrade to version 7", () => {
   const driver = started({}, 6);
   driver.apply(put(driver.machine, "c", { order: "topic" }));
   const consumer = driver.machine.consumers.byName("c")!.number;
@@ -64,27 +63,24 @@ it("a consumer's record from cluster version 6 loads from the golden bytes, and 
   const acks = [answer({ number: 1, lease: 1 }, "retry"), answer({ number: 2, lease: 1 }, "dead")];
   driver.apply({ kind: "ack", consumer, acks }, { kind: "pull", consumer, pull: 2, max: 9, waitMs: 500 });
   driver.checkpoint();
-  const key = driver.records().find((record) => record.key.startsWith("c/"))!.key;
-  const value = golden.get(key)!;
-  const others = driver.records().filter((record) => !/^[cj]\//.test(record.key));
-  const old = Machine.load([...others, { key, value }]);
-  expect(old.stateHash()).toBe(driver.machine.stateHash());
+  const { key, value } = driver.records().find((record) => record.key.startsWith("c/"))!;
+  expect(hex(value)).toBe(hex(golden.get(key)!));
+  const others = driver.records().filter((record) => record.key !== key);
   for (let length = 0; length < value.length; length += 1) {
     expect(() => Machine.load([...others, { key, value: value.subarray(0, length) }])).toThrow(
       expect.objectContaining({ code: "store_corrupt" }),
     );
   }
 
-  // The next checkpoint moves the consumer's jobs into separate records, and must keep their states.
-  driver.machine = old;
+  // The upgrade to cluster version 7 moves the consumer's jobs into separate records, and must keep their states.
+  driver.restart();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   driver.apply({ kind: "ack", consumer, acks: [answer({ number: 3, lease: 1 }, "done")] });
   const hash = driver.machine.stateHash();
-  const stored = new Map([...others, { key, value }].map((record) => [record.key, record.value]));
-  keepChanges(driver.machine, stored);
-  driver.machine = Machine.load(recordsOf(stored));
+  driver.checkpoint();
+  driver.restart();
   expect(driver.machine.stateHash()).toBe(hash);
-  expect(recordsOf(stored).filter((record) => record.key.startsWith("j/"))).toHaveLength(1);
+  expect(driver.records().filter((record) => record.key.startsWith("j/"))).toHaveLength(1);
   const states = [1, 2, 3, 4].map((number) => driver.machine.consumers.byName("c")!.job(number)?.state);
   expect(states).toEqual(["resting", "dying", undefined, "leased"]);
 });

@@ -11,6 +11,7 @@ import {
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayedCounts } from "../../support/counts.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { appended, Driver, START_MS, story } from "../state-machine/driver.js";
 
@@ -179,7 +180,9 @@ it("transaction commands and their idempotency record match the golden bytes", (
   driver.checkpoint();
   const { value } = driver.records().find(({ key }) => key.startsWith("i/"))!;
   const golden = readGolden("transactions-v7.txt");
-  expect(Buffer.from(encodeEnvelope(envelopeOf(...commands)))).toEqual(golden.get("commands"));
+  expect(Buffer.from(encodeEnvelope(envelopeOf(...commands)))).toEqual(
+    inCurrentFormat(golden.get("commands")),
+  );
   expect(decodeEnvelope(golden.get("commands")!).commands).toEqual(commands);
   expect(Buffer.from(value)).toEqual(golden.get("key"));
 });
