@@ -41,6 +41,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     );
   }
   const allFlags = reader.byte();
+  // The format versions that introduced these flags equal their cluster versions.
   const lacksCapacity = version >= ADMISSION_SINCE && (allFlags & format.LACKS_CAPACITY) !== 0;
   const recordsPublishers = version >= PUBLISHERS_SINCE && (allFlags & format.RECORDS_PUBLISHERS) !== 0;
   const hasRevision = version >= SCHEMAS_SINCE && (allFlags & format.HAS_SCHEMA_REVISION) !== 0;

@@ -24,9 +24,9 @@
  * bits. A new feature takes the next free multiple of 8 as its code, and a second byte tells its commands
  * apart. Zero is never a valid code.
  *
- * Each format version only extends the previous one, so one decoder reads them all. Since version 6, a
- * format version equals the cluster version that introduced it. The encoder writes `OLDEST_SERVING_VERSION`, unless
- * the batch's contents need a newer one.
+ * Each format version only extends the previous one, so one decoder reads them all. Since version 6, a format
+ * version equals the cluster version that introduced it. The encoder writes `OLDEST_SERVING_VERSION`, unless the
+ * batch's contents need a newer one.
  */
 
 export const FLAGS_AT = 1;

@@ -14,6 +14,7 @@ import { basename, join, resolve } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RELEASES } from "../../../load/lib/releases.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 import { ADDRESS, Machine, onHost } from "./systemd-machine.js";

@@ -1,4 +1,5 @@
 /** Tests admission control on a real state machine, by submitting commands as the protocol servers do. */
+
 import { describe, expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
@@ -7,7 +8,10 @@ import { Replica } from "../../../src/replica/applying/replica.js";
 import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import type { Done } from "../../../src/replica/submitting/batch.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -247,7 +251,7 @@ describe("two delayed messages with the same key in a transaction", () => {
     delayOf("a", "k"),
   ]);
 
-  it.each([7, NEWEST_CLUSTER_VERSION])(
+  it.each([OLDEST_SERVING_VERSION, NEWEST_CLUSTER_VERSION])(
     "are rejected by admission control in cluster version %i",
     (behaviour) => {
       const { machine, submit } = node(behaviour);

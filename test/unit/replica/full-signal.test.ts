@@ -12,6 +12,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { admissionOf } from "../../support/admission.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { by, loginOf, withUsers } from "../state-machine/user-script.js";
 
@@ -104,7 +105,10 @@ it("silence alarms paused by a full disk resume when the user stops trying to wr
 it("the command that restarts the timers of silence alarms matches the golden bytes", () => {
   const commands: Command[] = [{ kind: "restart-silences", users: ["ana", ""] }];
   const envelope = { origin: "1", incarnation: 3, sequence: 1, timeMs: 2, commands };
-  const golden = "090001000000010000000000000002000000000000000300000000000000013188060203616e6100";
-  expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden);
-  expect(decodeEnvelope(Buffer.from(golden, "hex"))).toEqual(envelope);
+  const golden = Buffer.from(
+    "090001000000010000000000000002000000000000000300000000000000013188060203616e6100",
+    "hex",
+  );
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(inCurrentFormat(golden));
+  expect(decodeEnvelope(golden)).toEqual(envelope);
 });

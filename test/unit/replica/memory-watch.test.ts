@@ -1,4 +1,5 @@
 /** Tests which commands a member rejects when its memory is full, and how its limits are derived from the available memory. */
+
 import { describe, expect, it } from "vitest";
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
 import {
@@ -12,6 +13,7 @@ import { oldSpaceBytes } from "../../../src/base/runtime/given-memory.js";
 import { memoryFinding } from "../../../src/cli/doctor/examinations.js";
 import type { Reservation } from "../../../src/replica/admission/ledger.js";
 import { THRESHOLDS } from "../../../src/replica/admission/thresholds.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { admissionOf } from "../../support/admission.js";
@@ -24,6 +26,7 @@ const LIMIT = MIB;
 
 function watched() {
   const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
   driver.apply(
     publish(name(0), { retain: true }),
     publish("plain", {}, "seen"),
@@ -225,6 +228,7 @@ describe("a process's memory", () => {
 
   it("that is too small for the state fails the load with memory_too_small, and names the size needed", () => {
     const driver = new Driver();
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
     for (let n = 0; n < 5_000; n += 1) driver.apply(publish(name(n), { retain: true }), open(n));
     driver.checkpoint();
     const load = (heapBytes: number) => () =>

@@ -191,7 +191,7 @@ describe("a submitter whose proposals can be lost", () => {
     expect(answers).toEqual(["a@0", "b@1"]);
   });
 
-  test("reports outcome_unknown after the timeout, and still commits the batch", () => {
+  test("reports outcome_unknown after the timeout, and still commits the batch, whose commands are then too late", () => {
     submit("a");
     sent = [];
     clock.advance(3_500);
@@ -202,7 +202,7 @@ describe("a submitter whose proposals can be lost", () => {
     submitter.proposeAgain();
     expect(sequences()).toEqual([1, 2]);
     commit(0, 1);
-    expect(answers).toEqual(["a:outcome_unknown", "b@1"]);
+    expect(answers).toEqual(["a:outcome_unknown", "b@0"]);
     expect(submitter.pendingCommands).toBe(0);
   });
 
@@ -220,7 +220,7 @@ describe("a submitter whose proposals can be lost", () => {
     sent = [];
     submitter.proposeAgain();
     commit(0, 1, 2);
-    expect(answers.slice(2)).toEqual(["c@2"]);
+    expect(answers.slice(2)).toEqual(["c@0"]);
     expect(submitter.pendingCommands).toBe(0);
   });
 

@@ -44,6 +44,9 @@ beforeEach(() => {
   keeper = new Timekeeper({
     clock,
     submit: ({ kind }, done) => {
+      // These tests have no calendar that a correction could change.
+      if (kind === "correct-dates") return done({ kind: "failed", code: "overloaded" });
+
       appliedMs = Math.max(clock.nowMs(), brought.length > 0 ? olderLeaderMs : 0);
       brought.push({ kind, atMs: appliedMs });
       done({ kind: "done" });

@@ -10,6 +10,7 @@ import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 
 const BODY = { payload: Buffer.from("ok"), contentType: "a/b", properties: Buffer.from([9, 0, 1, 0x37]) };
@@ -19,7 +20,7 @@ it("a reply command matches the golden bytes", () => {
   const golden = readGolden("reply-v7.txt").get("reply")!;
   const envelope = decodeEnvelope(golden);
   expect(envelope.commands).toEqual([REPLY]);
-  expect(Buffer.from(encodeEnvelope({ ...envelope, commands: [REPLY] }))).toEqual(golden);
+  expect(Buffer.from(encodeEnvelope({ ...envelope, commands: [REPLY] }))).toEqual(inCurrentFormat(golden));
 });
 
 describe("the cache of recent replies", () => {

@@ -47,7 +47,7 @@ export const denyRuleRoutes: readonly Route[] = [
       description: "The deny rules, one for each permission, whether they are new or already existed.",
       body: z.object({ deny: ruleList, warnings: warningList }).meta({ id: "AddedDenyRules" }),
     },
-    errors: [...WRITE_ERRORS],
+    errors: WRITE_ERRORS,
     async handle({ body: { to, rights, filter }, request }, context) {
       const deny = [...new Set(rights)].map((right) => ({ to, right, filter }));
       const changes = deny.map((rule): AccessChange => ({ ...rule, op: "deny" }));

@@ -183,7 +183,7 @@ export const issuerRoutes: readonly Route[] = [
     query: { name: issuerName, force: forceFlag },
     body: issuerChange,
     response: { status: 200, description: "The issuer has these settings now.", body: trustedIssuer },
-    errors: ["issuer_not_found", "last_administrator", ...WRITE_ERRORS],
+    errors: ["issuer_not_found", "last_administrator", "upgrade_pending", ...WRITE_ERRORS],
     handle({ query, body, request }, context) {
       if (Object.keys(body).length === 0) throw invalid("give at least one setting to change");
       return commitIssuer(

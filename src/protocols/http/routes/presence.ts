@@ -35,7 +35,7 @@ export const presenceRoutes: readonly Route[] = [
     requires: "admin",
     body: setting,
     response: { status: 200, description: "The new setting.", body: setting },
-    errors: [...WRITE_ERRORS],
+    errors: WRITE_ERRORS,
     async handle({ body: { enabled }, request }, context) {
       context.audit.note(request, [enabled ? "on" : "off"]);
       await submitAsAdmin(context, request, { kind: "announce-clients", isOn: enabled });

@@ -107,7 +107,7 @@ export const shareRoutes: readonly Route[] = [
       description: "The share name with its new settings.",
       body: shareSchema.extend({ previous: settingsSchema }).meta({ id: "ShareChange" }),
     },
-    errors: [...WRITE_ERRORS],
+    errors: WRITE_ERRORS,
     async handle({ query, body, request }, context) {
       const { name, filter } = parseName(query.name);
       const settings = { name, order: body.order, levels: body.levels ?? 0 };

@@ -299,7 +299,7 @@ export class SourceProgress {
    * commit. Returns `null` if there is nothing new.
    *
    * `open` lists the deliveries that are still in flight. `hasInflightTable` says whether the cluster can
-   * store such a list for this session, which older releases cannot.
+   * store such a list for this session.
    */
   report(
     { number, epoch }: Connection,

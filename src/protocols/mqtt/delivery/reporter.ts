@@ -27,7 +27,7 @@ const REFUSALS: Partial<Record<DropReason, string>> = {
 export class Reporter implements ProgressReporter {
   /**
    * Whether this session may save its in-flight messages and their packet identifiers to the replicated
-   * state. Older releases do not support that.
+   * state. A session from before cluster version 3 has none at first.
    */
   hasInflightTable = false;
   readonly #options: DeliveryOptions;
