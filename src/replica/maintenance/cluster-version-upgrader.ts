@@ -6,7 +6,7 @@
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { FIRST_CLUSTER_VERSION, OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.js";
+import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import type { Command } from "../../state-machine/command.js";
 import type { Done } from "../submitting/batch.js";
 
@@ -79,8 +79,7 @@ export class ClusterVersionUpgrader {
   }
 
   async #suitsEdges(next: number): Promise<boolean> {
-    const { clusterVersion, edgesLacking, clock, logger } = this.#options;
-    if (clusterVersion() < OLDEST_SERVING_VERSION) return true;
+    const { edgesLacking, clock, logger } = this.#options;
     const edges = await edgesLacking(next);
     if (edges === null) return false;
     if (edges.length === 0) return true;
