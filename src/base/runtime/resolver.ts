@@ -8,6 +8,7 @@
  */
 import { lookup } from "node:dns/promises";
 import { isIP, type LookupFunction } from "node:net";
+import { LRUCache } from "lru-cache";
 import { type Clock, systemClock } from "./clock.js";
 
 /**
@@ -31,7 +32,7 @@ interface Known {
  * lookup.
  */
 export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
-  const known = new Map<string, Known>();
+  const known = new LRUCache<string, Known>({ maxSize: NAMES_MAX, sizeCalculation: () => 1 });
   const asked = new Map<string, Promise<readonly string[]>>();
   const waiting = new Map<string, () => void>();
   const urgent = new Set<string>();
@@ -41,7 +42,7 @@ export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
     const names = [...urgent, ...waiting.keys()].filter((it) => waiting.has(it));
     // Choose the next host name to look up, and prefer one that was not slow last time. Lookups run one at a
     // time, so a name whose DNS server hangs would otherwise keep delaying all other names.
-    const name = names.find((it) => known.get(it)?.wasSlow !== true) ?? names[0];
+    const name = names.find((it) => known.peek(it)?.wasSlow !== true) ?? names[0];
     isBusy = name !== undefined;
     if (name === undefined) return;
     waiting.get(name)?.();
@@ -58,9 +59,7 @@ export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
       addresses = await resolve(name);
       return addresses;
     } finally {
-      known.delete(name);
       known.set(name, { addresses, wasSlow: clock.monotonicMs() - beganMs >= LOOKUP_TIMEOUT_MS });
-      if (known.size > NAMES_MAX) known.delete(known.keys().next().value ?? name);
       asked.delete(name);
       urgent.delete(name);
       beginNext();

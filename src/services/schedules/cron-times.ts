@@ -3,6 +3,7 @@
  * newer time zone data, and use a zone that the leader does not know. The leader then asks its peers to
  * compute the times.
  */
+import { LRUCache } from "lru-cache";
 import type { CallResponse, Calls } from "../../../cluster/calls.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -56,7 +57,10 @@ export class CronTimes {
   /**
    * The cached occurrences, keyed by time zone and cron expression. Pending peer requests use the same keys.
    */
-  readonly #cache = new Map<string, CachedTimes>();
+  readonly #cache = new LRUCache<string, CachedTimes>({
+    maxSize: CACHE_ENTRIES_MAX,
+    sizeCalculation: () => 1,
+  });
   readonly #pendingRequests = new Set<string>();
 
   constructor(options: CronTimesOptions) {
@@ -88,7 +92,7 @@ export class CronTimes {
     let times = fits ? known.times : [];
     if (!times.some((ms) => ms > nowMs)) {
       times = this.#ownTimes(rule, dueMs, nowMs, 1);
-      this.#remember(key, { fromMs: dueMs, nowMs, times });
+      this.#cache.set(key, { fromMs: dueMs, nowMs, times });
     }
     const nextMs = times.find((ms) => ms > nowMs);
     if (nextMs !== undefined)
@@ -113,11 +117,6 @@ export class CronTimes {
     }
   }
 
-  #remember(key: string, entry: CachedTimes): void {
-    if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.clear();
-    this.#cache.set(key, entry);
-  }
-
   async #ask(key: string, { cron, zone }: CronRule, fromMs: number, afterMs: number): Promise<void> {
     const { calls, peers } = this.#options;
     this.#pendingRequests.add(key);
@@ -130,7 +129,7 @@ export class CronTimes {
     );
     this.#pendingRequests.delete(key);
     const times = responses.find(({ length }) => length > 0);
-    if (times !== undefined) this.#remember(key, { fromMs, nowMs: afterMs, times });
+    if (times !== undefined) this.#cache.set(key, { fromMs, nowMs: afterMs, times });
     else
       this.#log.warn(
         zone,

@@ -3,6 +3,7 @@
  * deterministic state machine must never call these functions.
  */
 import { Cron } from "croner";
+import { LRUCache } from "lru-cache";
 import { DAY_MS } from "../../../common/units.js";
 import { JangadaError } from "../../base/errors.js";
 import { offsetMs, type Zone, zoneNamed } from "../../config/zone.js";
@@ -31,7 +32,9 @@ const CACHE_ENTRIES_MAX = 4_096;
 /**
  * Caches the last computed occurrence per cron rule, since a fleet's many schedules share only a few rules.
  */
-const cache = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
+const cache = new LRUCache<string, { readonly afterMs: number; readonly nextMs: number }>({
+  max: CACHE_ENTRIES_MAX,
+});
 
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
@@ -52,7 +55,6 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
   const found = zoneNamed(zone);
   const nextMs = search(cron, found.name, afterMs);
   const result = { afterMs, nextMs: Math.min(nextMs, skippedBeforeMidnight(cron, found, afterMs) ?? nextMs) };
-  if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
   cache.set(key, result);
   return result.nextMs;
 }

@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { LRUCache } from "lru-cache";
 import * as z from "zod";
 import { withoutColours } from "../../../../common/ansi.js";
 import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.js";
@@ -89,7 +90,9 @@ export class LastValues {
    * The previews of topics' last values, which the dashboard asks for every second. The key is a topic's
    * newest position and its message count, which changes if retention removes the previewed message.
    */
-  readonly #cache = new Map<string, { readonly preview: Preview; readonly expiresAtMs: number }>();
+  readonly #cache = new LRUCache<string, { readonly preview: Preview; readonly expiresAtMs: number }>({
+    max: CACHED_MAX,
+  });
   readonly #fields = new PreviewFields((...wanted) => messagesOf(() => this.#readEarlier(...wanted)));
 
   constructor(broker: Reads) {
@@ -121,7 +124,6 @@ export class LastValues {
     });
     if (message === undefined) return null;
     const preview = await this.#previewOf(topic, message);
-    if (this.#cache.size >= CACHED_MAX) this.#cache.clear();
     if (isCacheable(topic)) this.#cache.set(key, { preview, expiresAtMs: message.expiresAtMs });
     return preview;
   }

@@ -1,5 +1,6 @@
 /** Chooses the fields of a JSON payload to show in its preview. Fields whose values change come first. */
 
+import { LRUCache } from "lru-cache";
 import * as z from "zod";
 import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
 import { flattenJsonFields } from "../../../../common/fields.js";
@@ -65,10 +66,10 @@ export class PreviewFields {
    * The message that was last previewed for each topic, keyed by topic id. The topic's next preview is
    * compared with it, to find the JSON fields whose values change.
    */
-  readonly #seen = new Map<
+  readonly #seen = new LRUCache<
     number,
     { readonly position: number; readonly text: string; readonly shown: Shown }
-  >();
+  >({ max: TOPICS_MAX });
 
   constructor(readEarlier: ReadEarlier) {
     this.#readEarlier = readEarlier;
@@ -92,7 +93,6 @@ export class PreviewFields {
     const shown = sortByInterest(paths, changing)
       .slice(0, FIELDS_MAX)
       .map((path) => ({ path, value: shortened(fields.get(path) ?? ""), changes: changing.has(path) }));
-    if (seen === undefined && this.#seen.size >= TOPICS_MAX) this.#seen.clear();
     if (isCacheable(topic)) this.#seen.set(topic.id, { position, text, shown });
     return shown;
   }

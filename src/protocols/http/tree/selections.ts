@@ -2,6 +2,7 @@
  * Selects the topics that match a search and that the client may read. Expensive selections are cached for
  * later requests.
  */
+import { LRUCache } from "lru-cache";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
@@ -93,11 +94,8 @@ async function select(
 export class Selections {
   readonly #topics: TopicSource;
   readonly #clock: Clock;
-  /**
-   * The cached results of topic searches, keyed by the client's read permissions and the search text. The
-   * least recently used comes first.
-   */
-  readonly #cache = new Map<string, CachedSelection>();
+  /** The cached results of topic searches, keyed by the client's read permissions and the search text. */
+  readonly #cache = new LRUCache<string, CachedSelection>({ max: CACHED_MAX });
   #cancelExpiry: Cancel = () => undefined;
 
   constructor(topics: TopicSource, clock: Clock) {
@@ -137,13 +135,11 @@ export class Selections {
   }
 
   #store(key: string, cached: CachedSelection): void {
-    this.#cache.delete(key);
-    if (this.#cache.size === CACHED_MAX) {
+    if (this.#cache.size === CACHED_MAX && !this.#cache.has(key)) {
       // Prefer to evict a search result that is cheap to recompute. Otherwise many small searches, such as
       // those of clients with few readable topics, would push an expensive result out of the cache.
-      const cheap = [...this.#cache].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
-      const [oldest = ""] = this.#cache.keys();
-      this.#cache.delete(cheap?.[0] ?? oldest);
+      const cheap = [...this.#cache].findLast(([, { selection }]) => selection.steps < CHEAP_STEPS);
+      if (cheap !== undefined) this.#cache.delete(cheap[0]);
     }
     this.#cache.set(key, cached);
     this.#cancelExpiry();
