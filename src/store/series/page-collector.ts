@@ -19,7 +19,7 @@ import {
 } from "./readings.js";
 import { numbersOf, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
 import { byTime } from "./sums.js";
-import { latestUnits, type SeenUnit, unitOf } from "./units.js";
+import { latestUnits, type SeenUnit, unitOfField } from "./units.js";
 
 /**
  * The number of bytes processed between checks of whether to yield. Reading the scheduler's clock takes as
@@ -123,7 +123,7 @@ export class PageCollector {
     if (expires > nowMs) page.expiresAtMs = Math.min(page.expiresAtMs, expires);
     const isExpired = expires !== 0 && expires <= nowMs;
     const read = isExpired ? "expired" : numberOrCause(fields, selection.conditions, hasTime);
-    const unit = typeof read === "number" ? unitOf(fields[0]) : "";
+    const unit = typeof read === "number" ? unitOfField(fields[0]) : "";
     const value = unit === "" ? read : this.#inSeriesUnit(Number(read), unit, ownMs ?? storedMs, position);
     if (this.#hasSeveral && typeof value === "number") this.#count(ownMs ?? storedMs, position, "repeated");
     const times = typeof written === "string" && ownMs !== null ? local.occurrencesOf(written, ownMs) : null;

@@ -1,4 +1,5 @@
 /** Reads the units of readings such as `950 W`, so that a time series never mixes them. The functions are pure. */
+import { unitOf } from "../../../common/measures.js";
 import type { FieldValue } from "../../base/fields/field-value.js";
 
 /** A unit, and the time of its latest reading in the queried period. That is -1 if it occurs only outside. */
@@ -7,12 +8,9 @@ export interface SeenUnit {
   readonly timeMs: number;
 }
 
-/** Matches what follows the digits of a text that has been read as a number. */
-const UNIT = /\d[.,]* ?([^\d\s.,"]+)[\s"]*$/;
-
 /** Returns the unit of a field that has a number, or "" if it has none. */
-export function unitOf(field: FieldValue | undefined): string {
-  return field === undefined || field.isPlainNumber ? "" : (UNIT.exec(field.text ?? "")?.[1] ?? "");
+export function unitOfField(field: FieldValue | undefined): string {
+  return field === undefined || field.isPlainNumber ? "" : unitOf(field.text ?? "");
 }
 
 /**

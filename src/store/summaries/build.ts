@@ -22,7 +22,7 @@ import {
   tableName,
 } from "../series/summary-format.js";
 import { byTime, runsOf, type SeriesReading } from "../series/sums.js";
-import { unitOf } from "../series/units.js";
+import { unitOfField } from "../series/units.js";
 import { pageLength } from "./page-length.js";
 
 export interface SummaryJob {
@@ -206,7 +206,7 @@ class PartBuilder {
       const field = fields(path);
       const number = field?.number ?? null;
       values.push(number ?? (hasNoValue || saysNoValue(field) ? Number.NaN : null));
-      units.push(number === null ? null : unitOf(field));
+      units.push(number === null ? null : unitOfField(field));
     }
     this.#areNoValue.push(hasNoValue);
     this.times.push(Math.max(0, timeMs));
