@@ -57,9 +57,6 @@ messages and wills, so a retained message that is also in the history counts twi
 async function readSchema(path: string): Promise<unknown> {
   const name = path === "-" ? "standard input" : oneLine(path);
   const text = await fileText(path, FILE_BYTES_MAX);
-  // A damaged character in a property's name or in an enum would make the schema refuse valid payloads.
-  if (text.includes("\ufffd"))
-    throw new ClientFailure("input_failed", `${name} is neither UTF-8 nor UTF-16; save it as UTF-8`);
   try {
     return parseSchema(text, name);
   } catch (error) {

@@ -1,35 +1,102 @@
 /**
- * Decodes text files saved on Windows, where Notepad may add a UTF-8 byte order mark and PowerShell's `>`
- * writes UTF-16.
+ * Turns the bytes of a user's file into text. A byte order mark decides the encoding. A file without one is UTF-8,
+ * unless the user names another encoding. Nothing is guessed, because a wrong guess would silently change names.
  */
+import { TextDecoder } from "node:util";
 
-export type Encoding = "utf-8" | "utf-16le" | "utf-16be";
+/** Creates the caller's error for a file that cannot be decoded. `fault` names the line and the remedy. */
+type Failure = (fault: string) => Error;
+
+/** Matches a zero at or before the end of the first line, as in UTF-16 without a mark, or in UTF-32. */
+const ZERO_IN_FIRST_LINE = /^[^\n]*\n?\0/;
+const LF = 0x0a;
+const CR = 0x0d;
 
 /** Returns the encoding indicated by a leading byte order mark, or `null` if there is none. */
-export function markedEncoding([first, second, third]: Uint8Array): Encoding | null {
+export function markedEncoding([first, second, third]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" | null {
   if (first === 0xef && second === 0xbb && third === 0xbf) return "utf-8";
   if (first === 0xff && second === 0xfe) return "utf-16le";
   return first === 0xfe && second === 0xff ? "utf-16be" : null;
 }
 
-/**
- * Decodes a YAML file, removing any byte order mark and normalizing line endings to LF. UTF-16 without a mark
- * is detected by the zero byte in its first character, which is ASCII. Invalid bytes become U+FFFD.
- */
-export function yamlText(bytes: Uint8Array): string {
-  const unmarked = bytes[0] === 0 ? "utf-16be" : bytes[1] === 0 ? "utf-16le" : "utf-8";
-  const text = new TextDecoder(markedEncoding(bytes) ?? unmarked).decode(bytes);
-  return text.includes("\r") ? withLineFeeds(Buffer.from(text)) : text;
+/** Returns a decoder that throws on invalid bytes. Throws `RangeError` if the encoding is unknown. */
+export function strictDecoder(encoding: string): TextDecoder {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  // Node 20 reads Windows-1252 as Latin-1, which has no euro sign, until the decoder has been used on a stream.
+  if (decoder.encoding === "windows-1252") decoder.decode(new Uint8Array(), { stream: true });
+  return decoder;
 }
 
-const LF = 0x0a;
-const CR = 0x0d;
+/** Decodes one file, whole or in chunks, and removes its byte order mark. */
+export class FileDecoder {
+  readonly #decoder: TextDecoder;
+  readonly #failure: Failure;
+  /** The line in which the next chunk begins. */
+  #line = 1;
+
+  constructor(encoding: string, failure: Failure) {
+    this.#decoder = strictDecoder(encoding);
+    this.#failure = failure;
+  }
+
+  /** Decodes the next chunk. A character that is split between chunks is returned with the later one. */
+  write(bytes: Uint8Array): string {
+    return this.#decode(bytes, true);
+  }
+
+  /** Decodes the last chunk, if any, and checks that the file does not end within a character. */
+  end(bytes: Uint8Array = new Uint8Array()): string {
+    return this.#decode(bytes, false);
+  }
+
+  #decode(bytes: Uint8Array, stream: boolean): string {
+    let text: string;
+    try {
+      text = this.#decoder.decode(bytes, { stream });
+    } catch {
+      // Replacement characters show where the bytes are invalid. Leading ones may only be a split character.
+      const replaced = new TextDecoder(this.#decoder.encoding).decode(bytes).replace(/^\ufffd+/, "");
+      throw this.#failureAt(this.#line + lineAt(replaced, replaced.indexOf("\ufffd")) - 1);
+    }
+    if (this.#line === 1 && ZERO_IN_FIRST_LINE.test(text)) throw this.#failureAt(1);
+    this.#line += lineAt(text, text.length) - 1;
+    return text;
+  }
+
+  #failureAt(line: number): Error {
+    return this.#failure(
+      `line ${line} is not ${this.#decoder.encoding.toUpperCase()} text; save it as UTF-8`,
+    );
+  }
+}
+
+/** Decodes a whole file, and converts its line endings to LF. */
+export function decodeText(bytes: Uint8Array, failure: Failure): string {
+  return withLineFeeds(new FileDecoder(markedEncoding(bytes) ?? "utf-8", failure).end(bytes));
+}
 
 /**
- * Converts the line endings in `bytes` to LF in place, and returns the text. `String.replace` is avoided
- * because it allocates a string per line, which exhausts the heap for millions of lines.
+ * Decodes a file that may be binary, or of which only the ASCII parts matter, such as a certificate in DER or PEM.
+ * Invalid bytes become U+FFFD, and line endings LF.
  */
-function withLineFeeds(bytes: Buffer): string {
+export function decodeLeniently(bytes: Uint8Array): string {
+  return withLineFeeds(new TextDecoder(markedEncoding(bytes) ?? "utf-8").decode(bytes));
+}
+
+/** Returns the number of the line that has the character at `index`, starting at 1. */
+export function lineAt(text: string, index: number): number {
+  let line = 1;
+  for (let end = text.indexOf("\n"); end !== -1 && end < index; end = text.indexOf("\n", end + 1)) line += 1;
+  return line;
+}
+
+/**
+ * Converts line endings to LF. `String.replace` is avoided because it allocates a string per line, which exhausts
+ * the heap for millions of lines.
+ */
+function withLineFeeds(text: string): string {
+  if (!text.includes("\r")) return text;
+  const bytes = Buffer.from(text);
   let length = 0;
   for (let at = 0; at < bytes.length; at += 1) {
     const byte = bytes[at] ?? LF;
@@ -38,24 +105,4 @@ function withLineFeeds(bytes: Buffer): string {
     length += 1;
   }
   return bytes.toString("utf8", 0, length);
-}
-
-const PASTED = [
-  [/^```/m, "is a fence of Markdown; remove it"],
-  [/(?:^ *-?|:)[\u00a0\u202f]/m, "has a no-break space; replace it with a plain one"],
-] as const;
-
-/**
- * Looks in invalid YAML for artifacts of pasting from a web page or chat, such as Markdown fences. Returns a
- * message about the first one found.
- */
-export function pastedFault(text: string): string | undefined {
-  for (const [form, fault] of PASTED) {
-    const at = text.search(form);
-    if (at === -1) continue;
-    let line = 1;
-    for (let end = text.indexOf("\n"); end !== -1 && end < at; end = text.indexOf("\n", end + 1)) line += 1;
-    return `line ${line} ${fault}`;
-  }
-  return undefined;
 }

@@ -6,7 +6,7 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { systemCode } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
-import { markedEncoding } from "./encoding.js";
+import { decodeLeniently, markedEncoding } from "./encoding.js";
 import type { ServeConfig } from "./serve-config.js";
 
 /**
@@ -97,7 +97,7 @@ export function readClusterSecret(path: string, flag = "--cluster-secret-file"):
 export function readLoginSecret(path: string): { readonly text: string; readonly warning: string | null } {
   const file = { flag: "--login-secret-file", path };
   const { content, mode, isOwn } = readProtectedFile(file);
-  const text = content.toString(markedEncoding(content) === "utf-16le" ? "utf16le" : "utf8").trim();
+  const text = decodeLeniently(content).trim();
   if (!/^[!-~]+$/.test(text))
     throw complaint(
       file,

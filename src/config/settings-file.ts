@@ -2,18 +2,37 @@
  * Parses the `--config` file into names and values. If the file is recognizably in another format, the error
  * says which.
  */
-import { isScalar, parseDocument } from "yaml";
-import { asError } from "../../common/errors.js";
+import yaml from "js-yaml";
 import { formatExactBytes } from "../../common/units.js";
 import { ConfigError } from "../base/errors.js";
-import { pastedFault, yamlText } from "./encoding.js";
+import { decodeText } from "./encoding.js";
 import { quoteValue } from "./kinds.js";
+import { parseYaml, pastedFault, YamlError } from "./yaml.js";
+
+/** The maximum size of a configuration file. All settings with comments take only a few KiB. */
+export const SETTINGS_FILE_BYTES_MAX = 128 * 1024;
 
 /**
- * The maximum size of a configuration file. The YAML parser needs several hundred times the file's size in
- * memory, and all settings with comments take only a few KiB.
+ * The value that stands for an unquoted `~` in a configuration file. YAML reads `~` as null, but the user may
+ * have meant the home directory. Keeping it distinct from `null` allows a warning about that.
  */
-export const SETTINGS_FILE_BYTES_MAX = 128 * 1024;
+export const TILDE = Symbol("~");
+
+/** YAML 1.2's core schema. It replaces js-yaml's integers, which also include `0b1` and `-0x1`, and its null. */
+const SCHEMA = yaml.CORE_SCHEMA.extend({
+  implicit: [
+    new yaml.Type("tag:yaml.org,2002:null", {
+      kind: "scalar",
+      resolve: (text) => /^(~|null|Null|NULL|)$/.test(text ?? ""),
+      construct: (text) => (text === "~" ? TILDE : null),
+    }),
+    new yaml.Type("tag:yaml.org,2002:int", {
+      kind: "scalar",
+      resolve: (text) => /^([-+]?\d+|0o[0-7]+|0x[\da-fA-F]+)$/.test(text),
+      construct: Number,
+    }),
+  ],
+});
 
 /** Maps options of mosquitto.conf(5) to the equivalent Jangada setting or command. */
 const OF_MOSQUITTO: Readonly<Record<string, string>> = {
@@ -76,35 +95,32 @@ export function settingsIn(bytes: Uint8Array, path: string): [name: string, valu
     throw refusal(
       `is larger than ${formatExactBytes(SETTINGS_FILE_BYTES_MAX)}, the limit for a file of settings; check that it is the right file`,
     );
-  const text = yamlText(bytes);
-  if (text.includes("\0")) throw refusal("is neither UTF-8 nor UTF-16; save it as UTF-8");
-  const document = parseDocument(text, { prettyErrors: false, logLevel: "error" });
-  const notYaml = (reason: string): ConfigError => refusal(otherFormat(text) ?? `is not YAML: ${reason}`);
-  const [problem] = document.errors;
-  if (problem !== undefined) {
-    const place = `at line ${text.slice(0, problem.pos[0]).split("\n").length}`;
-    if (problem.code === "MULTIPLE_DOCS") throw refusal(`a second document begins ${place}; remove the ---`);
-    throw notYaml(`${problem.message.split("\n")[0]} ${place}`);
-  }
+  const text = decodeText(bytes, refusal);
   let content: unknown;
   try {
-    // `toJS` resolves YAML aliases, and throws if they would expand exponentially.
-    content = document.toJS();
-  } catch (cause) {
-    throw notYaml(`${asError(cause).message.split("\n")[0]}; a value that begins with * needs quotes`);
+    content = parseYaml(text, { schema: SCHEMA });
+  } catch (error) {
+    throw error instanceof YamlError ? refusal(otherFormat(text) ?? error.message) : error;
   }
-  if (content === null) return [];
+  if (content === undefined || content === null || content === TILDE) return [];
   if (typeof content !== "object" || Array.isArray(content)) throw refusal(otherFormat(text) ?? FORM);
   const other = Object.keys(content).some((name) => /\s/.test(name)) && otherFormat(text);
   if (other) throw refusal(other);
-  return Object.entries(content).map(([name, value]) => {
-    const node = value === null ? document.get(name, true) : undefined;
-    return [name, isScalar(node) && node.source === "~" ? TILDE : value];
-  });
+  if (expandsTooFar(content)) throw refusal("is too large once its aliases are written out");
+  return Object.entries(content);
 }
 
-/**
- * The value that stands for an unquoted `~` in a configuration file. YAML reads `~` as null, but the user may
- * have meant the home directory. Keeping it distinct from `null` allows a warning about that.
- */
-export const TILDE = Symbol("~");
+/** Returns whether aliases make the content far larger than any file, so that quoting it could exhaust the heap. */
+function expandsTooFar(content: object): boolean {
+  const values: unknown[] = [content];
+  let size = 0;
+  for (const value of values) {
+    if (typeof value !== "object" || value === null) continue;
+    for (const [key, inner] of Object.entries(value)) {
+      size += 1 + key.length + (typeof inner === "string" ? inner.length : 0);
+      values.push(inner);
+    }
+    if (size > 4 * SETTINGS_FILE_BYTES_MAX) return true;
+  }
+  return false;
+}

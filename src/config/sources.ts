@@ -157,13 +157,6 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
         `${place}: a bare ~ means "not set" in YAML, so the default is used; write ~/jangada for a folder in the home directory`,
       );
     if (isUnset) continue;
-    // Reject a setting whose value is not valid UTF-8, instead of guessing its encoding. The value may be a
-    // path, and a wrong guess would name a different directory. Invalid bytes in the file's comments are
-    // allowed.
-    if ([value].flat().some((part) => typeof part === "string" && part.includes("\ufffd")))
-      throw new ConfigError(
-        `${place}: the value is not UTF-8 (a Windows code page?); save the file as UTF-8`,
-      );
     refuseTwice(layer, setting, place);
     layer.give(setting, value, place);
   }

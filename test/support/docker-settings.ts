@@ -1,6 +1,7 @@
 /** Reads the settings that a node gets from the image and the Compose files, for tests without a container engine. */
-import { parse } from "yaml";
+
 import { readText } from "../tidy/source.js";
+import { parse } from "./yaml.js";
 
 type Variables = Record<string, string>;
 
@@ -13,5 +14,5 @@ export function imageVariables(): Variables {
 /** Returns a service's variables, with those of the image. `shell` has the variables that Compose is started with. */
 export function composeVariables(file: string, service: string, shell: Variables = {}): Variables {
   const text = readText(file).replace(/\$\{(\w+):-([^}]*)\}/g, (_, name, usual) => shell[name] ?? usual);
-  return { ...imageVariables(), ...parse(text, { merge: true }).services[service].environment };
+  return { ...imageVariables(), ...parse(text).services[service].environment };
 }

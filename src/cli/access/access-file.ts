@@ -1,9 +1,6 @@
 /**
  * Reads and writes the YAML file that lists a cluster's users and permissions. The file holds the same data
  * as `GET /access` and `PUT /access`, and the node validates that data.
- *
- * These files can be large, so this module uses js-yaml. The YAML parser used for settings builds a syntax
- * tree, which needs over fifty times the file's size in memory.
  */
 
 import yaml from "js-yaml";
@@ -11,8 +8,8 @@ import { parseBytes } from "../../../common/units.js";
 import { LIMIT_NAMES } from "../../base/access/model.js";
 import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../base/limits/limits.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
-import { pastedFault } from "../../config/encoding.js";
 import { switchOf } from "../../config/kinds.js";
+import { parseYaml, QUOTES_ADVICE, YAML_DEPTH_MAX, YamlError } from "../../config/yaml.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 
@@ -73,9 +70,7 @@ const SWITCHES: readonly string[] = [
   "sharedUsers",
 ];
 const NULL = /^(~|null|Null|NULL)$/;
-const QUOTES = 'a value that begins with @, % or # needs quotes, as in "@devices"';
 const CURLY_QUOTED = /^[“„‘].*[”“’]$/;
-const DEPTH_MAX = 32;
 
 const tagged = (name: string): yaml.Type => new yaml.Type(`tag:yaml.org,2002:${name}`, { kind: "scalar" });
 /**
@@ -99,10 +94,10 @@ const JSON_SCHEMA = SCHEMA.extend({
 const NONE = Symbol("null");
 
 /**
- * Rejects an access rules file by throwing a `ClientFailure` with the message `problem`. `at` gives the line
- * to cite: either a line number, or a parsed YAML list or entry, whose first line is used.
+ * Rejects an access rules file by throwing a `ClientFailure` with the message `problem`. It cites the first line
+ * of `at`, a parsed YAML list or entry.
  */
-type Refuse = (problem: string, at?: object | number) => never;
+type Refuse = (problem: string, at?: object) => never;
 
 /**
  * Converts a YAML string to the type that the field `key` expects. A string that cannot be converted is
@@ -130,10 +125,8 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
   const copy = (value: unknown, key: string, holder: object, depth: number): unknown => {
     values += 1;
     characters += key.length + (typeof value === "string" ? value.length : 0);
-    if (values > valuesMax || characters > limits.accessDocumentBytesMax || depth > DEPTH_MAX)
+    if (values > valuesMax || characters > limits.accessDocumentBytesMax || depth > YAML_DEPTH_MAX)
       refuse("is too large or too deeply nested once its aliases are written out", holder);
-    if (key.includes("\ufffd") || (typeof value === "string" && value.includes("\ufffd")))
-      refuse("is not UTF-8 (a Windows code page?); save it as UTF-8", holder);
     if (typeof value === "string" && curly.length === 0 && CURLY_QUOTED.test(value)) curly.push(holder);
     if (typeof value === "string") return typedText(key, value);
     if (value === NONE) return LISTS.includes(key) ? [] : null;
@@ -141,7 +134,7 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
     // entry.
     if (value === null && LISTS.includes(key)) return [];
     if (value === null || typeof value !== "object")
-      return refuse(`${key || "an entry"} has no value; ${QUOTES}`, holder);
+      return refuse(`${key || "an entry"} has no value; ${QUOTES_ADVICE}`, holder);
     if (Array.isArray(value)) return value.map((item) => copy(item, "", value, depth + 1));
     return Object.fromEntries(
       Object.entries(value).map(([name, item]) => [name, copy(item, name, value, depth + 1)]),
@@ -169,51 +162,15 @@ function assertFitsHeap(text: string, valuesMax: number, refuse: Refuse): void {
   }
 }
 
-/**
- * Parses `text`, which must contain a single YAML or JSON document. Records the first line of each list and
- * entry in `lines`.
- */
+/** Parses `text`, and records the first line of each list and entry in `lines`. */
 function documentOf(text: string, valuesMax: number, lines: Map<object, number>, refuse: Refuse): unknown {
-  const opened: number[] = [];
-  let isRead = false;
-  const listener = (event: yaml.EventType, { line, result }: yaml.State): void => {
-    if (event === "open") {
-      if (isRead) refuse("a second document begins; remove the ---", line + 1);
-      opened.push(line + 1);
-      return;
-    }
-    const first = opened.pop() ?? 1;
-    isRead = opened.length === 0;
-    if (typeof result === "object" && result !== null && !lines.has(result)) lines.set(result, first);
-  };
+  const schema = /^\s*\{\s*"/.test(text) ? JSON_SCHEMA : SCHEMA;
   try {
-    const bounds = { maxDepth: DEPTH_MAX, maxTotalMergeKeys: valuesMax };
-    const schema = /^\s*\{\s*"/.test(text) ? JSON_SCHEMA : SCHEMA;
-    return yaml.load(text, { schema, listener, ...bounds });
+    return parseYaml(text, { schema, lines, maxTotalMergeKeys: valuesMax });
   } catch (error) {
-    if (!(error instanceof yaml.YAMLException)) throw error;
-    const pasted = pastedFault(text);
-    if (pasted !== undefined) refuse(pasted);
-    const { line, position } = error.mark ?? { line: 0, position: 0 };
-    return refuse(`is not YAML: ${causeOf(error.reason, text, position)}`, line + 1);
+    if (!(error instanceof YamlError)) throw error;
+    return refuse(error.message);
   }
-}
-
-/**
- * Describes a YAML syntax error. Names the likely mistake (a tab, a C-style comment or missing quotes) based
- * on the text near `position`.
- */
-function causeOf(reason: string, text: string, position: number): string {
-  const start = text.lastIndexOf("\n", position - 1) + 1;
-  if (/tab|indent|end of the stream/.test(reason) && /^ *\t/.test(text.slice(start, position + 1)))
-    return "it is indented with a tab; use spaces";
-  // Check whether a C-style comment caused the YAML syntax error. Search the preceding 200 characters too,
-  // because the parser usually reports the error on the line after such a comment.
-  if (/(^|\s)\/[/*]/.test(text.slice(Math.max(0, start - 200), position + 2))) return "comments begin with #";
-  // Remove any alias or tag name that the YAML parser's error quotes. An unquoted secret that starts with `*`
-  // or `!` is parsed as such a name, and must not be printed.
-  const said = reason.replace(/ ("|!<).*/s, "");
-  return /duplicated|nesting/.test(reason) ? said : `${said}; ${QUOTES}`;
 }
 
 /**
@@ -225,9 +182,8 @@ export function parseAccessFile(text: string, file: string): ParsedFile {
   const placed = (problem: string, line?: number): string =>
     oneLine(`${file}${line === undefined ? "" : `, line ${line}`}: ${problem}`);
   const refuse: Refuse = (problem, at) => {
-    throw new ClientFailure("input_failed", placed(problem, typeof at === "object" ? lines.get(at) : at));
+    throw new ClientFailure("input_failed", placed(problem, at && lines.get(at)));
   };
-  if (text.includes("\0")) refuse("is neither UTF-8 nor UTF-16; save it as UTF-8");
   const valuesMax = documentEntriesMax(givenMemory()) * VALUES_PER_ENTRY;
   assertFitsHeap(text, valuesMax, refuse);
   const root = documentOf(text, valuesMax, lines, refuse);

@@ -3,7 +3,7 @@
 import { formatExactBytes } from "../../../common/units.js";
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeText } from "../../config/encoding.js";
 import { ClientFailure } from "../base/failure.js";
 import { askHidden } from "../base/hidden-input.js";
 import { openInput, readAll } from "../base/input.js";
@@ -15,22 +15,25 @@ import { oneLine } from "../base/output.js";
  */
 const SMALL_FILE_BYTES_MAX = 256 * 1024;
 
+const nameOf = (path: string): string => (path === "-" ? "standard input" : oneLine(path));
+
 /**
  * Reads a file, or standard input if `path` is `-`. Throws `ClientFailure` if it is unreadable or exceeds
  * `bytesMax`.
  */
 export function fileBytes(path: string, bytesMax = SMALL_FILE_BYTES_MAX): Promise<Uint8Array> {
-  const said = `${path === "-" ? "standard input" : oneLine(path)} is larger than ${formatExactBytes(bytesMax)}, the most that this command reads; check that it is the right file`;
+  const said = `${nameOf(path)} is larger than ${formatExactBytes(bytesMax)}, the most that this command reads; check that it is the right file`;
   const refusal = (): ClientFailure => new ClientFailure("payload_too_large", said);
   return readAll(openInput(path === "-" ? undefined : path).bytes, bytesMax, refusal);
 }
 
-/** Reads a UTF-8 or UTF-16 text file and converts its line endings to LF. Invalid bytes become U+FFFD. */
+/** Reads a text file and converts its line endings to LF. Throws `ClientFailure` if it cannot be decoded. */
 export async function fileText(
   path: string,
   bytesMax: number = limits.accessDocumentBytesMax,
 ): Promise<string> {
-  return yamlText(await fileBytes(path, bytesMax));
+  const bytes = await fileBytes(path, bytesMax);
+  return decodeText(bytes, (fault) => new ClientFailure("input_failed", `${nameOf(path)}: ${fault}`));
 }
 
 /**
@@ -38,9 +41,13 @@ export async function fileText(
  * input. Throws `ConfigError` if the input is invalid.
  */
 export async function readNewPassword(user: string): Promise<string> {
+  const notUtf8 = (): ConfigError =>
+    new ConfigError("flag --ask: the password is not UTF-8; set the terminal or the file to UTF-8");
   const entries = process.stdin.isTTY
     ? await askHidden([`New password of ${user}`, "Again"])
-    : (await fileText("-", SMALL_FILE_BYTES_MAX)).replace(/\n+$/, "").split("\n");
+    : decodeText(await fileBytes("-"), notUtf8)
+        .replace(/\n+$/, "")
+        .split("\n");
   const [password = "", ...again] = entries ?? [];
   if (again.some((one) => one !== password))
     throw new ConfigError(
@@ -52,7 +59,6 @@ export async function readNewPassword(user: string): Promise<string> {
     throw new ConfigError(
       "flag --ask: the password is empty; type it on a terminal (docker exec -it, ssh -t), or pipe it in",
     );
-  if (password.includes("\ufffd"))
-    throw new ConfigError("flag --ask: the password is not UTF-8; set the terminal or the file to UTF-8");
+  if (password.includes("\ufffd")) throw notUtf8();
   return password;
 }

@@ -2,6 +2,7 @@
  * Warns of names that are not in Unicode's usual form, NFC. They cannot be converted where a file describes a
  * node's users or topics, because a node compares names exactly, and a device may use either form.
  */
+import { lineAt } from "../../config/encoding.js";
 import { noteWarning } from "./output.js";
 
 export const NOT_NFC =
@@ -11,9 +12,7 @@ export const NOT_NFC =
 export function warnUnlessNfc(path: string, text: string): string {
   for (const { 0: letter, index } of text.matchAll(/.[\u0300-\u036f\u3099\u309a]+/g)) {
     if (letter === letter.normalize()) continue;
-    let line = 1;
-    for (let at = text.indexOf("\n"); at !== -1 && at < index; at = text.indexOf("\n", at + 1)) line += 1;
-    noteWarning(`${path}, line ${line} ${NOT_NFC}`);
+    noteWarning(`${path}, line ${lineAt(text, index)} ${NOT_NFC}`);
     break;
   }
   return text;

@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { CertificateId } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeLeniently } from "../../config/encoding.js";
 import { readUpTo } from "../../config/paths.js";
 import { nameOf, serialOf } from "../../services/security/certificate-ids.js";
 import { DerError, type DerValue, fieldsOf, oidOf, TAGS, valuesIn } from "../../services/security/der.js";
@@ -31,7 +31,7 @@ export function readCrlFile(path: string, place = JSON.stringify(path)): Revocat
     throw new ConfigError(`${place}: ${reason}`);
   };
   const bytes = contentsOf(path, refuse);
-  const blocks = yamlText(bytes).split(BEGIN).slice(1);
+  const blocks = decodeLeniently(bytes).split(BEGIN).slice(1);
   if (blocks.some((block) => !block.includes(END)))
     refuse("a CRL is cut off before its END line; copy the whole file again");
   if (blocks.length === 0 && isCertificate(bytes))

@@ -6,7 +6,7 @@ import { createPrivateKey, type KeyObject, randomUUID, X509Certificate } from "n
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { asError } from "../../../common/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeLeniently } from "../../config/encoding.js";
 import { readUpTo } from "../../config/paths.js";
 import { readCertificateId } from "../../services/security/certificate-ids.js";
 import { ClientFailure } from "../base/failure.js";
@@ -33,7 +33,7 @@ function replacedFolderOf(directory: string, user: string): string {
 
 function read<Value>(file: string, what: string, parse: (pem: string) => Value): Value | undefined {
   try {
-    return parse(yamlText(readUpTo(file, FILE_BYTES_MAX)));
+    return parse(decodeLeniently(readUpTo(file, FILE_BYTES_MAX)));
   } catch (error) {
     const { code, syscall } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return undefined;

@@ -6,7 +6,7 @@
 import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.js";
 import { ConfigError } from "../../base/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeText } from "../../config/encoding.js";
 import { oneOf, path, printable, type SettingKind, seconds, text, toggle } from "../../config/kinds.js";
 import type { TlsFile } from "../../services/security/certificate-files.js";
 import { type Given, repeatable } from "../base/command.js";
@@ -201,8 +201,9 @@ async function passwordIn(file: string): Promise<string> {
       `flag --remote-password-file: the file cannot be read (${code}); name a file that holds the password`,
     );
   });
-  const password = yamlText(bytes).replace(/[\r\n]+$/, "");
-  if (password === "" || /[\r\n]/.test(password))
+  const text = decodeText(bytes, (fault) => new ConfigError(`flag --remote-password-file: ${fault}`));
+  const password = text.replace(/\n+$/, "");
+  if (password === "" || password.includes("\n"))
     throw new ConfigError(
       "flag --remote-password-file: the file must have one line, with the password alone",
     );

@@ -3,7 +3,7 @@
  * contain a secret.
  */
 import { ConfigError } from "../../base/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeText } from "../../config/encoding.js";
 import { path, text } from "../../config/kinds.js";
 import { type Given, repeatable } from "../base/command.js";
 
@@ -51,8 +51,8 @@ async function headersIn(file: string): Promise<[string, string][]> {
       `flag --header-file: the file cannot be read (${code}); name a file with one header a line`,
     );
   });
-  const headers = yamlText(bytes)
-    .split(/\r?\n/)
+  const headers = decodeText(bytes, (fault) => new ConfigError(`flag --header-file: ${fault}`))
+    .split("\n")
     .flatMap((line, at) => (line.trim() === "" ? [] : [split(line, `flag --header-file: line ${at + 1}`)]));
   if (headers.length === 0)
     throw new ConfigError("flag --header-file: the file is empty; --unset header removes the headers");

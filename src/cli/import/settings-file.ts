@@ -4,9 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { stringify } from "yaml";
+import yaml from "js-yaml";
 import { systemCode } from "../../../common/errors.js";
 import { ConfigError } from "../../base/errors.js";
+import { decodeText } from "../../config/encoding.js";
 import { settingsIn } from "../../config/settings-file.js";
 import { ClientFailure } from "../base/failure.js";
 import type { SettingValue } from "./plan/draft.js";
@@ -29,6 +30,15 @@ export interface SettingsFile {
   readonly lacks: readonly string[];
 }
 
+function yamlOf(settings: Readonly<Record<string, SettingValue>>): string {
+  return yaml.dump(settings, {
+    schema: yaml.CORE_SCHEMA,
+    lineWidth: -1,
+    noCompatMode: true,
+    quotingType: '"',
+  });
+}
+
 function withHead(body: string): string {
   const sum = createHash("sha256").update(body).digest("hex").slice(0, 16);
   return `# Written by jangada import mosquitto (${sum}). Once you change it, an import leaves it alone.\n${body}`;
@@ -44,15 +54,17 @@ function failure(path: string, error: unknown): ClientFailure {
 
 /**
  * Returns the contents of the settings file, or `undefined` if it does not exist. Throws `ClientFailure` if
- * it is unreadable.
+ * it is unreadable, and `ConfigError` if it cannot be decoded.
  */
 function presentText(path: string): string | undefined {
+  let bytes: Buffer;
   try {
-    return readFileSync(path, "utf8");
+    bytes = readFileSync(path);
   } catch (error) {
     if (systemCode(error) === "ENOENT") return undefined;
     throw failure(path, error);
   }
+  return decodeText(bytes, (fault) => new ConfigError(`${path}: ${fault}`));
 }
 
 /**
@@ -76,7 +88,7 @@ function valuesIn(text: string, path: string): ReadonlyMap<string, unknown> {
 }
 
 export function settingsFileOf(path: string, settings: Settings): SettingsFile {
-  const text = withHead(stringify(settings, { lineWidth: 0 }));
+  const text = withHead(yamlOf(Object.fromEntries(settings)));
   const present = presentText(path);
   if (present === undefined || present === "") return { path, state: "new", text, lacks: [] };
   if (present === text) return { path, state: "current", text, lacks: [] };
@@ -85,7 +97,7 @@ export function settingsFileOf(path: string, settings: Settings): SettingsFile {
   const values = valuesIn(present, path);
   const lacks = [...settings]
     .filter(([name, value]) => String(values.get(name)) !== String(value))
-    .map(([name, value]) => stringify({ [name]: value }, { lineWidth: 0 }).trim());
+    .map(([name, value]) => yamlOf({ [name]: value }).trim());
   return { path, state: "edited", text: present, lacks };
 }
 

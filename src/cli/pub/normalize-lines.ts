@@ -5,7 +5,7 @@
  * chunks.
  */
 import { isUtf8 } from "node:buffer";
-import { type Encoding, markedEncoding } from "../../config/encoding.js";
+import { decodeLeniently, FileDecoder, markedEncoding } from "../../config/encoding.js";
 import { ClientFailure } from "../base/failure.js";
 import type { Input } from "../base/input.js";
 
@@ -76,11 +76,11 @@ async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): C
  * start with a UTF-16 byte order mark by chance. UTF-16 is therefore returned only if the rest looks like
  * text: it starts with a Latin-1 character or contains a line ending.
  */
-function encodingOf(head: Uint8Array): Encoding | null {
+function encodingOf(head: Uint8Array): string | null {
   const marked = markedEncoding(head);
   if (marked === null || marked === "utf-8") return marked;
-  const text = new TextDecoder(marked).decode(head.subarray(0, HEAD_BYTES_MAX));
-  return text.charCodeAt(0) <= 0xff || /[\r\n]/.test(text) ? marked : null;
+  const text = decodeLeniently(head.subarray(0, HEAD_BYTES_MAX));
+  return text.charCodeAt(0) <= 0xff || text.includes("\n") ? marked : null;
 }
 
 function showsEncoding(head: Buffer): boolean {
@@ -88,37 +88,17 @@ function showsEncoding(head: Buffer): boolean {
 }
 
 async function* asUtf8(chunks: Chunks): Chunks {
-  let decode: ((chunk?: Uint8Array) => Uint8Array) | undefined;
+  const failure = (fault: string): Error => new ClientFailure("input_failed", `the input's ${fault}`);
+  let decoder: FileDecoder | undefined;
   let isHead = true;
   for await (const chunk of withHead(chunks, showsEncoding)) {
     const encoding = isHead ? encodingOf(chunk) : null;
     isHead = false;
-    if (encoding === "utf-16le" || encoding === "utf-16be") decode = decoderOf(encoding);
-    yield decode?.(chunk) ?? chunk.subarray(encoding === "utf-8" ? UTF8_MARK_BYTES : 0);
+    if (encoding?.startsWith("utf-16")) decoder = new FileDecoder(encoding, failure);
+    if (decoder !== undefined) yield Buffer.from(decoder.write(chunk));
+    else yield chunk.subarray(encoding === "utf-8" ? UTF8_MARK_BYTES : 0);
   }
-  if (decode !== undefined) yield decode();
-}
-
-/**
- * Returns a function that converts UTF-16 chunks to UTF-8. Call it without a chunk at the end of the input.
- */
-function decoderOf(encoding: Encoding): (chunk?: Uint8Array) => Uint8Array {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  const broken = new ClientFailure(
-    "input_failed",
-    "the input begins as UTF-16 but is not UTF-16 text: save it as UTF-8",
-  );
-  return (chunk) => {
-    let text: string;
-    try {
-      text = decoder.decode(chunk, { stream: chunk !== undefined });
-    } catch {
-      throw broken;
-    }
-    // Reject UTF-32, which starts with the same byte order mark and decodes with a NUL after each character.
-    if (text.includes("\0")) throw broken;
-    return Buffer.from(text);
-  };
+  decoder?.end();
 }
 
 /**

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { format, parse } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { ConfigError } from "../../base/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeLeniently } from "../../config/encoding.js";
 import { trustedPems } from "../../services/security/authorities.js";
 import { authoritiesOf, pairOf, readTlsFile } from "../../services/security/certificate-files.js";
 
@@ -39,7 +39,7 @@ export async function clientContext(ca?: string, cert?: string, key?: string): P
 export async function clientPair(path: string, named?: string): Promise<{ cert: string; key: string }> {
   const file = await readTlsFile("--cert", path);
   const beside = format({ ...parse(path), base: "", ext: ".key" });
-  const isBeside = !yamlText(file.bytes).includes("PRIVATE KEY") && existsSync(beside);
+  const isBeside = !decodeLeniently(file.bytes).includes("PRIVATE KEY") && existsSync(beside);
   const keyPath = named ?? (isBeside ? beside : undefined);
   const { cert, key } = pairOf(file, keyPath === undefined ? file : await readTlsFile("--cert-key", keyPath));
   return { cert, key };

@@ -8,7 +8,7 @@ import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import { asError } from "../../../common/errors.js";
 import { ConfigError } from "../../base/errors.js";
-import { yamlText } from "../../config/encoding.js";
+import { decodeLeniently } from "../../config/encoding.js";
 import { isRoot } from "./authorities.js";
 
 export interface TlsFile {
@@ -150,7 +150,7 @@ function namesOf(leaf: X509Certificate): string[] {
 function blocksIn(file: TlsFile, label: string): string[] {
   if (PKCS12_START.test(file.bytes.toString("hex", 0, 8)))
     refuse(file, "this is PKCS#12 (.pfx, .p12); convert it: openssl pkcs12 -in FILE -nodes -out server.pem");
-  const text = yamlText(file.bytes);
+  const text = decodeLeniently(file.bytes);
   const blocks = [...text.matchAll(PEM_BLOCK)];
   if (blocks.length !== text.split("-----BEGIN ").length - 1)
     refuse(file, "a PEM block is cut off before its END line; copy the whole file again");

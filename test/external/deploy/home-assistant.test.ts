@@ -5,12 +5,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { parse, stringify } from "yaml";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort } from "../../../load/lib/support.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
 import { Shell } from "../../integration/docs/shell.js";
+import { parse, stringify } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 
 const PAGE = readText("docs/devices/alarms.md");

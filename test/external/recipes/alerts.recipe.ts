@@ -3,10 +3,10 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { stringify } from "yaml";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { emptyFolder } from "../../integration/cli/pseudo-terminal.js";
 import { startTestNode } from "../../support/test-node.js";
+import { stringify } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 
 type Labels = Readonly<Record<string, string>>;

@@ -1,9 +1,8 @@
-/** Tests parsing access documents and mosquitto's files, with various encodings, common mistakes and very large inputs. */
+/** Tests parsing access documents and mosquitto's files, with common mistakes and very large inputs. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { formatAccessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
-import { fileText } from "../../../src/cli/access/read-input.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.js";
 import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.js";
@@ -49,23 +48,13 @@ it("a document with curly quotes gives a warning with the line number", () => {
   ]);
 });
 
-it.each<[string, (text: string) => Buffer]>([
-  ["CRLF with a byte-order mark", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`)],
-  ["CR", (text) => Buffer.from(text.replaceAll("\n", "\r"))],
-  ["UTF-16LE", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")],
-  ["UTF-16BE without a byte-order mark", (text) => Buffer.from(text, "utf16le").swap16()],
-])("a file saved as %s decodes to the same text as plain UTF-8", async (_form, save) => {
-  const text = "# São Paulo 🌎\nuser joão\n\ntopic read a\n";
-  expect(await fileText(saved(save(text)))).toBe(text);
-});
-
 const doubling = Array.from({ length: 30 }, (_, at) => `a${at + 1}: &a${at + 1} [*a${at}, *a${at}]`);
 
 it.each([
   ["users: []\n---\ngrants: []", "a second document begins"],
-  ["users:\n\t- name: a", "line 2: is not YAML: it is indented with a tab"],
+  ["users:\n\t- name: a", "is not YAML: it is indented with a tab at line 2"],
   ['{\n"users": [],\n// none\n"grants": []\n}', "comments begin with #"],
-  ["users: []\nusers: []", "line 2: is not YAML: duplicated"],
+  ["users: []\nusers: []", "is not YAML: duplicated mapping key at line 2"],
   ["```yaml\nusers: []\n```", "line 1 is a fence of Markdown"],
   ["users:\n  - name: a\n    blocked:\u00a0true\n    groups: []", "line 3 has a no-break space"],
   ["users: &a [*a]", "once its aliases are written out"],

@@ -158,10 +158,10 @@ it("applying an edited access export twice changes nothing more, and preserves n
 it.each([
   ["", "begin with jangada access export"],
   ["users:\n  - name: alice", "grants"],
-  ["users: []\ngrants:\n  - to: @devices", /line 3: .*needs quotes/],
+  ["users: []\ngrants:\n  - to: @devices", /line 3; .*needs quotes/],
   ["users: []\ngrants:\n  - filter: #", /line 3: filter has no value/],
   ["users: []\ngrants:\n  - {to: a, right: raed, filter: a}", /line 3: .*right/],
-  ["users:\n  - name: joão", /line 2: is not UTF-8/],
+  ["users:\n  - name: joão", /line 2 is not UTF-8/],
 ])("access apply refuses the file %j and names the cause", (text, expected) =>
   expect(admin(`access apply ${saved(Buffer.from(text, "latin1"))}`)).rejects.toThrow(expected),
 );

@@ -74,7 +74,6 @@ it.each([
   ['{\n  "type": "object",\n}', "is not valid JSON: unexpected } at line 3, column 1"],
   ['{\n  "type":\n', "is not valid JSON: it ends too early, at line 2"],
   ["", "is empty"],
-  [Buffer.from('{"const":"maçã"}', "latin1"), "is neither UTF-8 nor UTF-16"],
 ])("set refuses a faulty file with its name and the place (%#)", async (content, fault) => {
   const path = file(content);
   expect(await say("schema", "set", "bad", path)).toMatchObject({

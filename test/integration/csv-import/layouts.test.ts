@@ -210,11 +210,12 @@ it("a CSV import does not mistake -999 for a missing value when the other number
   expect((await importFile(`time;W\n${NOON};-870\n${LATER};-999`, "--dry-run")).stderr).toBe("");
 });
 
-it("the date format, decimal mark and encoding are detected even if only the last row shows them", async () => {
+it("the date format and decimal mark are detected even if only the last row shows them", async () => {
   const content = `time;W;room\n${"02/01/2025;1.234;a\n".repeat(1_000)}02/13/2025;0,5;€`;
-  expect(
-    await preview(Buffer.from(content.replace("€", "\x80"), "latin1"), "--zone UTC --topic '{room}'"),
-  ).toMatchObject([{ time: "2025-02-01T00:00:00.000Z", value: { W: 1234 } }, { topic: "€" }]);
+  expect(await preview(content, "--zone UTC --topic '{room}'")).toMatchObject([
+    { time: "2025-02-01T00:00:00.000Z", value: { W: 1234 } },
+    { topic: "€" },
+  ]);
 });
 
 it.each([

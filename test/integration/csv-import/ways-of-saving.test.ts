@@ -19,14 +19,18 @@ const LOCALES = [
   ["ja-JP", "ymd", "point"],
 ] as const;
 
-const ENCODERS: readonly ((text: string) => Buffer)[] = [
-  (text) => Buffer.from(text),
-  (text) => Buffer.from(`\ufeff${text}`),
-  (text) => Buffer.from(`\ufeff${text}`, "utf16le"),
-  (text) => Buffer.from(text, "utf16le").swap16(),
-  (text) =>
-    Buffer.from(text.replaceAll("\u202f", "\xa0").replaceAll("−", "-").replaceAll("’", "\x92"), "latin1"),
-  (text) => gzipSync(text),
+/** The ways to encode a file, each with the flag that it needs. */
+const ENCODERS: readonly (readonly [encode: (text: string) => Buffer, flag: string])[] = [
+  [(text) => Buffer.from(text), ""],
+  [(text) => Buffer.from(`\ufeff${text}`), ""],
+  [(text) => Buffer.from(`\ufeff${text}`, "utf16le"), ""],
+  [(text) => Buffer.from(text, "utf16le").swap16(), "--encoding utf-16be"],
+  [
+    (text) =>
+      Buffer.from(text.replaceAll("\u202f", "\xa0").replaceAll("−", "-").replaceAll("’", "\x92"), "latin1"),
+    "--encoding windows-1252",
+  ],
+  [(text) => gzipSync(text), ""],
 ];
 
 const ways = fc.record({
@@ -35,7 +39,7 @@ const ways = fc.record({
   year: fc.constantFrom("numeric", "2-digit"),
   separator: fc.constantFrom(",", ";", "\t", "|"),
   lineEnd: fc.constantFrom("\n", "\r\n", "\r"),
-  encode: fc.constantFrom(...ENCODERS),
+  encoder: fc.constantFrom(...ENCODERS),
   unit: fc.constantFrom("", " kWh"),
   useGrouping: fc.boolean(),
   quotesAll: fc.boolean(),
@@ -82,10 +86,11 @@ it("a random table in any CSV dialect is read correctly, or the error suggests a
       ),
       ...(way.hasTotal ? [line("Total", "", "12"), ""] : []),
     ];
-    const file = way.encode(lines.join(way.lineEnd));
-    const readings = await preview(file, `--zone ${timeZone}`).catch((error: Error) => {
+    const [encode, encoding] = way.encoder;
+    const file = encode(lines.join(way.lineEnd));
+    const readings = await preview(file, `${encoding} --zone ${timeZone}`).catch((error: Error) => {
       expect(error.message).toMatch(/; pass --(?:time-format|decimal) /);
-      return preview(file, `--zone ${timeZone} --time-format ${order} --decimal ${mark}`);
+      return preview(file, `${encoding} --zone ${timeZone} --time-format ${order} --decimal ${mark}`);
     });
     expect(readings.map(({ time, value }) => [Date.parse(time), value])).toEqual(
       table.map(({ timeMs, value }) => [timeMs, { Zähler: value }]),

@@ -1,7 +1,7 @@
 /** Runs the commands of docs/devices/alarms.md in one shell, with a mock in place of Home Assistant. */
 import { expect, it } from "vitest";
-import { parse } from "yaml";
 import { type Call, receiver } from "../../support/endpoints.js";
+import { parse } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 import { commandsIn, textUnder } from "./doc-commands.js";
 import { Shell } from "./shell.js";

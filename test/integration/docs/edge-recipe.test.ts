@@ -2,17 +2,16 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { parseAllDocuments } from "yaml";
 import { Child } from "../../../load/lib/children.js";
 import { freePort } from "../../../load/lib/support.js";
 import { loadConfig } from "../../../src/config/config.js";
 import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
+import { parseAll } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 import { PROGRAM } from "../cli/support.js";
 
-const objectsOf = (file: string) =>
-  parseAllDocuments(readText(`docs/recipes/${file}`)).map((document) => document.toJS());
+const objectsOf = (file: string) => parseAll(readText(`docs/recipes/${file}`));
 
 const [service, budget, scaler, deployment] = objectsOf("kubernetes-edges.yaml");
 const members = objectsOf("kubernetes.yaml").find(({ kind }) => kind === "StatefulSet");

@@ -4,11 +4,11 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, it } from "vitest";
-import { parse } from "yaml";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { needsLinux } from "../../support/linux.js";
 import { startTestNode } from "../../support/test-node.js";
+import { parse } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 import { ask, startTlsNode } from "../tls/support.js";
 

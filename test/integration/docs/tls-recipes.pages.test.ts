@@ -6,7 +6,6 @@ import { connect } from "node:tls";
 import { promisify } from "node:util";
 import mqtt from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, type TestContext } from "vitest";
-import { parse } from "yaml";
 import { Child } from "../../../load/lib/children.js";
 import { findProgram } from "../../../load/lib/paths.js";
 import {
@@ -20,6 +19,7 @@ import { chooseTls } from "../../../src/cli/tls/client-tls.js";
 import { loadConfig } from "../../../src/config/config.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { parse } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 import { jangada } from "../cli/in-process.js";
 import { PROGRAM } from "../cli/support.js";

@@ -37,6 +37,12 @@ describe("a JSON request body", () => {
       "ü",
     ],
     [
+      "a client that declares Windows-1252",
+      "application/json; charset=windows-1252",
+      Buffer.from('{"name":"\x80"}', "latin1"),
+      "€",
+    ],
+    [
       "a client that declares UTF-16",
       'application/json; charset="utf-16le"',
       Buffer.from('{"name":"é"}', "utf16le"),

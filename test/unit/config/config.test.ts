@@ -257,7 +257,7 @@ describe("configuration errors", () => {
     },
   );
 
-  // js-yaml, which parses the access document, would misreport each of these as bad indentation.
+  // js-yaml itself reports each of these as bad indentation.
   test.each(["@", "%", "`"])("for a value that starts with %s, the message names that character", (mark) => {
     expect(complaint(["--config", "f"], {}, { f: `data-dir: ${mark}x` })).toContain(
       `character ${mark} at line 1`,

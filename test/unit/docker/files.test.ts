@@ -1,9 +1,9 @@
 /** Checks that the Dockerfile and the Compose files use the same settings, ports and names as the node. */
 import { describe, expect, it } from "vitest";
-import { parse } from "yaml";
 import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
 import { startsOpen } from "../../../src/config/hosts.js";
 import { composeVariables } from "../../support/docker-settings.js";
+import { parse } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 
 interface Service {
@@ -16,7 +16,7 @@ interface Service {
   readonly profiles?: readonly string[];
 }
 
-const compose = parse(readText("docker-compose.cluster.yml"), { merge: true }) as {
+const compose = parse(readText("docker-compose.cluster.yml")) as {
   readonly services: Readonly<Record<string, Service>>;
 };
 const dockerfile = readText("Dockerfile");
@@ -88,11 +88,7 @@ it.each([
   "in Compose, one service builds the broker image and the others wait for it instead of pulling (case %#)",
   (...files) => {
     const users = files
-      .flatMap((file) =>
-        Object.entries(
-          (parse(readText(file), { merge: true, logLevel: "error" }) as typeof compose).services,
-        ),
-      )
+      .flatMap((file) => Object.entries((parse(readText(file)) as typeof compose).services))
       .filter(([, { image }]) => image?.includes("BROKER_IMAGE"));
     const builders = users.filter(([, { build }]) => build !== undefined).map(([name]) => name);
     expect(builders).toHaveLength(1);

@@ -1,8 +1,8 @@
 /** Checks that a node accepts the settings in the recipes for Kubernetes, `docker run` and systemd. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { parse, parseAllDocuments } from "yaml";
 import { loadConfig } from "../../../src/config/config.js";
+import { parse, parseAll } from "../../support/yaml.js";
 import { readText } from "../../tidy/source.js";
 
 /** Only the fields of a StatefulSet that the tests read. */
@@ -24,9 +24,7 @@ const ENTRY_POINT: readonly string[] = JSON.parse(
 );
 
 describe("kubernetes.yaml", () => {
-  const objects: KubernetesObject[] = parseAllDocuments(readText("docs/recipes/kubernetes.yaml")).map(
-    (document) => document.toJS(),
-  );
+  const objects: KubernetesObject[] = parseAll(readText("docs/recipes/kubernetes.yaml"));
   const set = objects.find(({ kind }) => kind === "StatefulSet")!;
   const [container] = set.spec.template.spec.containers;
   const environment = Object.fromEntries(container!.env.map(({ name, value }) => [name, value]));

@@ -7,13 +7,14 @@ import querystring from "node:querystring";
 import { type ConnectionOptions, rootCertificates } from "node:tls";
 import { asError, systemCode } from "../../../../common/errors.js";
 import { ConfigError } from "../../../base/errors.js";
+import { decodeLeniently } from "../../../config/encoding.js";
 import { fileText } from "../../access/read-input.js";
 import { ClientFailure } from "../../base/failure.js";
 import { askHidden } from "../../base/hidden-input.js";
 import { oneLine } from "../../base/output.js";
 import { clientContext, clientPair } from "../../tls/client-files.js";
 import { tlsCause } from "../../tls/tls-failure.js";
-import { readText } from "../conf/paths.js";
+import { readFileBytes } from "../conf/paths.js";
 import type { Plan } from "../plan/plan.js";
 import { ImportConnection, type ImportDialOptions } from "./connection.js";
 
@@ -85,7 +86,7 @@ async function tlsOf(given: FromOptions, { conf }: Plan): Promise<ConnectionOpti
   for (const { option, value } of conf.lines) {
     if (option !== "cafile" && option !== "certfile") continue;
     try {
-      ca.push(readText(conf.locate(value)));
+      ca.push(decodeLeniently(readFileBytes(conf.locate(value))));
     } catch {
       // Skip a certificate file from mosquitto.conf that cannot be read. If it was needed to trust mosquitto,
       // the TLS handshake fails with a message that suggests `--from-ca`.

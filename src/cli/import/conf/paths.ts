@@ -7,7 +7,7 @@ import { dirname, isAbsolute, join, resolve } from "node:path";
 import { systemCode } from "../../../../common/errors.js";
 import { formatExactBytes } from "../../../../common/units.js";
 import { limits } from "../../../base/limits/limits.js";
-import { yamlText } from "../../../config/encoding.js";
+import { decodeText } from "../../../config/encoding.js";
 import { readUpTo } from "../../../config/paths.js";
 
 /** The error for a missing, unreadable or invalid input file. Its message states the cause and the remedy. */
@@ -72,11 +72,11 @@ export function readFileBytes(path: string, bytesMax: number = limits.accessDocu
 }
 
 /**
- * Reads a UTF-8 or UTF-16 text file and converts its line endings to LF. Throws `UnusableFile` if it is
- * unreadable or binary.
+ * Reads a text file and converts its line endings to LF. Throws `UnusableFile` if it is
+ * unreadable or cannot be decoded.
  */
 export function readText(path: string, bytesMax?: number): string {
-  const text = yamlText(readFileBytes(path, bytesMax));
+  const text = decodeText(readFileBytes(path, bytesMax), (fault) => new UnusableFile(`${path}: ${fault}`));
   if (text.includes("\0")) throw new UnusableFile(`${path} is not text; check that it is the right file`);
   return text;
 }

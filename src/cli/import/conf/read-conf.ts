@@ -86,7 +86,6 @@ function readFile(conf: Conf, path: string, isMain: boolean): void {
 
 function problemOf({ option, value, word }: ConfLine): string | undefined {
   if (value === "") return "the value is missing; add it, or remove the line";
-  if (value.includes("\ufffd")) return "the line is not UTF-8; convert the file";
   if (SWITCHES.has(option) && !/^(true|false|1|0)$/.test(word)) return "the value must be true or false";
   return NUMBERS.has(option) && !/^[+-]?\d/.test(word) ? "the value must be a whole number" : undefined;
 }

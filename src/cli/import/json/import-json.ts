@@ -12,6 +12,8 @@ import type { RowSink, SourceFile, SourceRow, SourceValue } from "../readings/so
 const LINE_LENGTH_MAX = 4 * 1_024 * 1_024;
 /** The maximum nesting depth of a value. A node accepts 32 levels, and the request itself adds three. */
 const DEPTH_MAX = 29;
+/** Matches a line ending. A CR at the end of a chunk is left for the next one, which may begin with its LF. */
+const LINE_END = /\r\n|\n|\r(?!$)/;
 const SYNTAX =
   'expected one object on each line, such as {"topic":"a","time":"2025-01-31T18:00:00Z","value":7}';
 const TIME_RULE = "the time must be like 2025-01-31T18:00:00Z, or milliseconds since 1970";
@@ -47,8 +49,7 @@ async function readLines(file: SourceFile, sink: RowSink): Promise<void> {
   };
   let unfinished = "";
   for await (const chunk of file.chunks()) {
-    const texts = chunk.toString().split("\n");
-    texts[0] = unfinished + texts[0];
+    const texts = `${unfinished}${chunk}`.split(LINE_END);
     unfinished = texts.pop() ?? "";
     for (const text of texts) read(text);
     if (unfinished.length > LINE_LENGTH_MAX)

@@ -1,10 +1,11 @@
 /** Opens the file to import, decompresses it if it is gzipped, and decodes its text. */
 import { closeSync, createReadStream, fstatSync, openSync, read, statSync } from "node:fs";
 import { pipeline, Readable } from "node:stream";
-import { promisify, TextDecoder } from "node:util";
+import { promisify } from "node:util";
 import { createGunzip } from "node:zlib";
 import { asError } from "../../../../common/errors.js";
 import { ConfigError } from "../../../base/errors.js";
+import { FileDecoder, markedEncoding, strictDecoder } from "../../../config/encoding.js";
 import { ClientFailure } from "../../base/failure.js";
 import type { SourceFile } from "./source.js";
 import { TemporaryFile } from "./temporary-file.js";
@@ -13,64 +14,57 @@ const CHUNK_BYTES = 16 * 1_024;
 const GZIP_SIGNATURE = "1f8b";
 /** The first bytes of ZIP archives (which include .xlsx and .ods files) and of .xls files. */
 const ARCHIVE_SIGNATURES: readonly string[] = ["504b0304", "d0cf11e0"];
+const ENCODING_ADVICE = "or pass its encoding, as in --encoding windows-1252";
 const readAt = promisify(read);
 
 export class InputFile implements SourceFile {
+  /** The encoding in which the file is read. */
   encoding = "utf-8";
   /** The part of the file that the current pass has read, from 0 to 1. */
   fraction = 0;
+  readonly #name: string;
   readonly #descriptor: number;
   /** The size when the file was opened. All passes stop there, even if a logger still appends to the file. */
   readonly #size: number;
 
-  private constructor(descriptor: number) {
+  private constructor(name: string, descriptor: number) {
+    this.#name = name;
     this.#descriptor = descriptor;
     this.#size = fstatSync(descriptor).size;
   }
 
-  /** Opens `path`, or standard input for `-`. The encoding is detected unless it is given. */
-  static async open(path: string, encoding: string | undefined): Promise<InputFile> {
-    const named = encoding === undefined ? undefined : encodingNamed(encoding);
+  /** Opens `path`, or standard input for `-`. `encoding` applies if the file has no byte order mark. */
+  static async open(path: string, encoding = "utf-8"): Promise<InputFile> {
+    const named = encodingNamed(encoding);
+    const name = path === "-" ? "standard input" : path;
     let file: InputFile | undefined;
     try {
-      file = new InputFile(await seekable(path));
-      file.encoding = named ?? (await file.#detectEncoding());
+      file = new InputFile(name, await seekable(path));
+      file.encoding = markedEncoding(await file.#head()) ?? named;
       return file;
     } catch (error) {
       file?.close();
-      throw inputFailure(error, path);
+      throw inputFailure(error, name);
     }
   }
 
   async *chunks(): AsyncGenerator<Buffer> {
-    const decoder = new TextDecoder(this.encoding);
+    const decoder = new FileDecoder(this.encoding, (fault) => new Error(`${fault}, ${ENCODING_ADVICE}`));
     try {
-      for await (const bytes of this.#content()) yield Buffer.from(decoder.decode(bytes, { stream: true }));
+      for await (const bytes of this.#content()) yield Buffer.from(decoder.write(bytes));
+      decoder.end();
     } catch (error) {
-      throw inputFailure(error, "the file");
+      throw inputFailure(error, this.#name);
     }
-    yield Buffer.from(decoder.decode());
   }
 
   close(): void {
     closeSync(this.#descriptor);
   }
 
-  /** Detects the encoding. It reads the whole file, because the first accented letter may come late. */
-  async #detectEncoding(): Promise<string> {
-    const utf8 = new TextDecoder("utf-8", { fatal: true });
-    let isFirst = true;
-    for await (const bytes of this.#content()) {
-      const evident = isFirst ? encodingOfStart(bytes) : undefined;
-      if (evident !== undefined) return evident;
-      isFirst = false;
-      try {
-        utf8.decode(bytes, { stream: true });
-      } catch {
-        return "windows-1252";
-      }
-    }
-    return "utf-8";
+  async #head(): Promise<Buffer> {
+    for await (const bytes of this.#content()) return bytes;
+    return Buffer.alloc(0);
   }
 
   async *#content(): AsyncGenerator<Buffer> {
@@ -108,19 +102,9 @@ async function seekable(path: string): Promise<number> {
   }
 }
 
-/** Recognizes a byte order mark, or the zero bytes that ASCII characters have in UTF-16. */
-function encodingOfStart(bytes: Buffer): string | undefined {
-  const start = bytes.toString("hex", 0, 4);
-  if (start === "fffe0000" || start === "0000feff")
-    throw new ConfigError("the file's encoding is UTF-32: save it as UTF-8");
-  if (/^(?:fffe|..00..00)/.test(start)) return "utf-16le";
-  if (/^(?:feff|00..00)/.test(start)) return "utf-16be";
-  return start.startsWith("efbbbf") ? "utf-8" : undefined;
-}
-
 function encodingNamed(name: string): string {
   try {
-    return new TextDecoder(name).encoding;
+    return strictDecoder(name).encoding;
   } catch {
     throw new ConfigError(`flag --encoding: ${name} is unknown; use a name such as utf-8 or windows-1250`);
   }

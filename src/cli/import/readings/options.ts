@@ -35,7 +35,7 @@ export const readingOptions = {
   "skip-bad-rows": { kind: toggle(), help: "import the other rows if some cannot be read" },
   encoding: {
     kind: printable("NAME"),
-    help: "the file's encoding, such as windows-1250 (default: UTF-8, UTF-16 or Windows-1252, as detected)",
+    help: "the encoding of a file without a byte order mark, such as windows-1252 (default: utf-8)",
   },
   json: jsonOption,
 };

@@ -6,6 +6,7 @@ import { asError } from "../../../../common/errors.js";
 import { endOfString } from "../../../../common/json-text.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
+import { strictDecoder } from "../../../config/encoding.js";
 import { upToFirstFault } from "./first-fault.js";
 
 /**
@@ -125,7 +126,7 @@ export interface BodyLimits {
 function textOf(body: unknown, type: string): string {
   if (!Buffer.isBuffer(body)) return "";
   try {
-    return new TextDecoder(CHARSET.exec(type)?.[1] ?? "utf-8", { fatal: true }).decode(body);
+    return strictDecoder(CHARSET.exec(type)?.[1] ?? "utf-8").decode(body);
   } catch {
     throw invalid("the body is not UTF-8: send it so, or name its charset");
   }

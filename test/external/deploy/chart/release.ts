@@ -3,9 +3,9 @@ import { exec } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { stringify } from "yaml";
 import { repositoryRoot } from "../../../../load/lib/paths.js";
 import { waitUntil } from "../../../../load/lib/support.js";
+import { stringify } from "../../../support/yaml.js";
 import { Kubelet } from "./kubelet.js";
 
 /** The timeout of a command. It exceeds that of `helm --wait`, so that Helm's more helpful error comes first. */

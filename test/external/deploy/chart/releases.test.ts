@@ -6,13 +6,13 @@
 import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { parse } from "yaml";
 import { Clients, TOPICS } from "../../../../load/campaigns/compose/clients.js";
 import { run } from "../../../../load/campaigns/compose/engine.js";
 import { basic } from "../../../../load/lib/accounts.js";
 import { repositoryRoot } from "../../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
 import { commandsOf } from "../../../integration/docs/doc-commands.js";
+import { parse } from "../../../support/yaml.js";
 import { readText } from "../../../tidy/source.js";
 import { askForAll } from "../engine.js";
 import { ControlPlane } from "./control-plane.js";

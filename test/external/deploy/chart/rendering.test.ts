@@ -3,13 +3,13 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
-import { parse, parseAllDocuments } from "yaml";
 import { repositoryRoot } from "../../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
 import { diskBounds } from "../../../../src/base/limits/limits.js";
 import { loadConfig } from "../../../../src/config/config.js";
 import { SETTINGS } from "../../../../src/config/settings.js";
 import { encodeIdentity, newIdentity } from "../../../../src/replica/directory/node-identity.js";
+import { parse, parseAll } from "../../../support/yaml.js";
 import { readText } from "../../../tidy/source.js";
 import type { Pod } from "./objects.js";
 
@@ -55,7 +55,7 @@ function helm(command: string, values: object, kubeVersion = "1.30.0", chart = C
 }
 
 function render(values: object = {}): readonly Rendered[] {
-  return parseAllDocuments(helm("template jangada --namespace iot", values)).map((one) => one.toJS());
+  return parseAll(helm("template jangada --namespace iot", values));
 }
 
 const find = (objects: readonly Rendered[], kind: string): Rendered =>
