@@ -23,14 +23,22 @@ export function formatNumber(value: number): string {
 }
 
 /** Formats a count with its noun, for example 1200 and "topic" as "1,200 topics". */
-export function formatCount(count: number, noun: string): string {
-  return `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
+export function formatCount(count: number, noun: string, format = formatNumber): string {
+  return `${format(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** Formats a size in binary units, for example 1536 as "1.5 KiB". */
-export function formatBytes(bytes: number): string {
-  const step = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
-  return `${formatNumber(bytes / 1024 ** step)} ${UNITS[step]}`;
+/**
+ * Formats a size in binary units, for example 1536 as "1.5 KiB". The compact style is that of flags, as in "1.5KiB"
+ * or "12 bytes".
+ */
+export function formatBytes(bytes: number, style: "spaced" | "compact" = "spaced"): string {
+  // A size just below a unit gets that unit, so that rounding gives 1 MiB instead of 1,024 KiB.
+  const roundedUp = bytes / (1 - 0.05 / 1024);
+  const step = bytes < 1024 ? 0 : Math.min(Math.floor(Math.log2(roundedUp) / 10), UNITS.length - 1);
+  const size = bytes / 1024 ** step;
+  if (style === "compact")
+    return step === 0 ? formatCount(bytes, "byte", String) : `${Math.round(size * 10) / 10}${UNITS[step]}`;
+  return `${formatNumber(size)} ${UNITS[step]}`;
 }
 
 /** Formats a duration, for example 90000 as "1.5 min". Durations below a second are shown in milliseconds. */

@@ -190,16 +190,6 @@ export function formatExactBytes(bytes: number): string {
   return inLargestUnit(bytes, SIZES);
 }
 
-/** A rounded size for display: `12 bytes`, `111.2KiB`, one decimal at most. */
-export function approximateBytes(bytes: number): string {
-  for (const [unit, factor] of SIZES) {
-    // Use this unit also for a size just below it, so that rounding prints `1MiB` instead of `1024KiB`.
-    if (bytes >= factor * (1 - 1 / 20_480) && bytes >= 1024)
-      return `${Math.round((bytes * 10) / factor) / 10}${unit}`;
-  }
-  return bytes === 1 ? "1 byte" : `${bytes} bytes`;
-}
-
 /**
  * Formats a duration in the largest unit that represents it exactly, such as `24h`. Days are used only for
  * two or more. The result parses back to the same number.

@@ -9,9 +9,9 @@ import type {
   RuleChange,
 } from "../../clients/js/src/administration/retention.js";
 import type * as Wire from "../../clients/js/src/wire.js";
-import { formatSpan, quoted } from "../../common/format.js";
+import { formatBytes, formatSpan, quoted } from "../../common/format.js";
 import { type Removals, removalsText, removesAny } from "../../common/removals.js";
-import { approximateBytes, formatDurationMs, formatExactBytes } from "../../common/units.js";
+import { formatDurationMs, formatExactBytes } from "../../common/units.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.js";
 import { postponedText } from "../services/retention/rule-advice.js";
@@ -126,7 +126,7 @@ async function reportChange(given: RetentionOptions, change: RuleChange): Promis
 
 function lostWords(removes: Removals): string {
   if (removes.messages === 0) return removalsText(removes);
-  return `${removalsText(removes)} (${approximateBytes(removes.bytes)}) of ${counted(removes.topics, "topic")}`;
+  return `${removalsText(removes)} (${formatBytes(removes.bytes, "compact")}) of ${counted(removes.topics, "topic")}`;
 }
 
 function needsConsent(given: RetentionOptions): boolean {
@@ -183,9 +183,9 @@ async function apply(base: URL, _args: readonly string[], given: RetentionOption
 const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | null>> = {
   age: ({ age }) => age,
   last: ({ last }) => last,
-  budget: ({ bytes }) => bytes && approximateBytes(bytes),
+  budget: ({ bytes }) => bytes && formatBytes(bytes, "compact"),
   "when full": ({ bytes, whenFull }) => bytes && whenFull,
-  used: ({ usedBytes }) => approximateBytes(usedBytes),
+  used: ({ usedBytes }) => formatBytes(usedBytes, "compact"),
   topics: ({ topics }) => topics,
   messages: ({ messages }) => messages,
   reaches: ({ reachMs }) => reachMs && formatSpan(reachMs),
@@ -198,7 +198,7 @@ async function list(base: URL, _args: readonly string[], given: RetentionOptions
   if (given.json === true) return print(all.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
   const rows = all.map((rule) => Object.values(COLUMNS).map((cellOf) => String(cellOf(rule) ?? "-")));
   const age = defaults.ageMs === null ? "forever" : `for ${formatDurationMs(defaults.ageMs)}`;
-  const limits = `topics without a rule keep messages ${age}, and up to ${approximateBytes(defaults.bytes)} together`;
+  const limits = `topics without a rule keep messages ${age}, and up to ${formatBytes(defaults.bytes, "compact")} together`;
   await print(`${table(Object.keys(COLUMNS), rows)}${limits}\n`);
   if (history !== undefined) await print(`${historyText(history)}\n`);
 }
@@ -211,10 +211,10 @@ export function inForceLines(inForce: RetentionInForce): readonly string[] {
     `rule: ${rule === null ? "none matches" : ruleWords(rule)}`,
     `age: ${age}, from ${from[ageFrom]}`,
     ...(last === null ? [] : [`last: ${counted(last, "message")}, from ${from.rule}`]),
-    ...(bytes === null ? [] : [`payloads: ${approximateBytes(bytes)}, from ${from.topic}`]),
+    ...(bytes === null ? [] : [`payloads: ${formatBytes(bytes, "compact")}, from ${from.topic}`]),
     rule?.bytes
-      ? `disk: shares the rule's budget of ${approximateBytes(rule.bytes)}${refusing ? ", which is full and refuses new messages" : ""}`
-      : `disk: shares the node's limit of ${approximateBytes(nodeBytes)}`,
+      ? `disk: shares the rule's budget of ${formatBytes(rule.bytes, "compact")}${refusing ? ", which is full and refuses new messages" : ""}`
+      : `disk: shares the node's limit of ${formatBytes(nodeBytes, "compact")}`,
   ];
 }
 

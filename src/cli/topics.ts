@@ -4,8 +4,8 @@ import { setTimeout as wait } from "node:timers/promises";
 import type { Topic } from "../../clients/js/src/administration/topics.js";
 import { hasCode } from "../../clients/js/src/base/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
+import { formatBytes } from "../../common/format.js";
 import { removalsText, removesAny } from "../../common/removals.js";
-import { approximateBytes } from "../../common/units.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import type { CliCommand, Given } from "./base/command.js";
@@ -99,9 +99,9 @@ async function list(base: URL, _args: readonly string[], given: TopicOptions): P
   const query = { prefix: given.prefix, sort: given.sort, ...consistencyOf(given) };
   for await (const topic of rowsOf<Topic>(base, { path: "topics", query }, TOPIC)) {
     const { name, messages, bytes, rates } = topic;
-    const cells = [name, counted(messages, "message"), approximateBytes(bytes)];
+    const cells = [name, counted(messages, "message"), formatBytes(bytes, "compact")];
     if (given.sort !== undefined && rates !== undefined)
-      cells.push(`${rates.messagesIn}/s`, `${approximateBytes(Math.round(rates.bytesIn))}/s`);
+      cells.push(`${rates.messagesIn}/s`, `${formatBytes(Math.round(rates.bytesIn), "compact")}/s`);
     if (topic.imported !== undefined) cells.push(counted(topic.imported, "imported reading"));
     await report(given, topic, [cells]);
   }
@@ -134,7 +134,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
 async function removeByPrefix(base: URL, prefix: string, given: TopicOptions): Promise<void> {
   const response = await clientOf(base).topics.deleteByPrefix(prefix, { preview: !given.yes });
   const { topics: count, bytes, first } = response;
-  const all = `${counted(count, "topic")} with ${removalsText(response) || "0 messages"} (${approximateBytes(bytes)})`;
+  const all = `${counted(count, "topic")} with ${removalsText(response) || "0 messages"} (${formatBytes(bytes, "compact")})`;
   if (count === 0 && !removesAny(response))
     return report(given, response, [`no topic begins with ${prefix}`]);
   if (given.yes) return report(given, response, [`deleted ${all}`]);

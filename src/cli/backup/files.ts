@@ -6,8 +6,8 @@ import { open as openFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { asError, systemCode } from "../../../common/errors.js";
+import { formatBytes } from "../../../common/format.js";
 import { nodeDisk } from "../../../common/node-disk.js";
-import { approximateBytes } from "../../../common/units.js";
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import {
@@ -31,7 +31,7 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const SYNC_STEP_BYTES = 4 * 1024 * 1024;
 
 export function describeBackup({ id, bytes }: BackupReader, { takenAt, nodeId }: BackupHeader): string {
-  return `backup ${id}, ${approximateBytes(bytes)}, taken ${takenAt} at node ${nodeId}`;
+  return `backup ${id}, ${formatBytes(bytes, "compact")}, taken ${takenAt} at node ${nodeId}`;
 }
 
 /** Yields the contents of a backup file, or of standard input if `file` is `-`. */

@@ -5,7 +5,7 @@
 
 import { once } from "node:events";
 import type { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { escaped } from "../../../common/format.js";
+import { escaped, formatCount } from "../../../common/format.js";
 import { ClientFailure } from "./failure.js";
 
 /**
@@ -82,9 +82,8 @@ export function oneLine(text: string): string {
   return text.replace(/\p{Cc}+/gu, " ");
 }
 
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}
+/** Formats a count with its noun and without a thousands separator, so that scripts can read it. */
+export const counted = (count: number, noun: string): string => formatCount(count, noun, String);
 
 /** Prints a human-readable message on standard error. */
 export function note(text: string): void {

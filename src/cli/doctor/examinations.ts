@@ -2,11 +2,12 @@
  * The checks that `jangada doctor` runs on the local machine. Each returns findings rated good, warning or
  * bad.
  */
+
 import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { asError } from "../../../common/errors.js";
+import { formatBytes } from "../../../common/format.js";
 import { nodeDisk } from "../../../common/node-disk.js";
-import { approximateBytes } from "../../../common/units.js";
 import { AUTOMATIC, type GivenMemory, limits, memoryLimitOf } from "../../base/limits/limits.js";
 import { loadArgon2 } from "../../base/runtime/argon2-binary.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
@@ -72,8 +73,8 @@ const memory: Examination = async () => [memoryFinding(givenMemory())];
 
 export function memoryFinding(given: GivenMemory): Finding {
   const { totalBytes, heapBytes } = given;
-  const capacity = approximateBytes(memoryLimitOf(given));
-  const text = `${approximateBytes(totalBytes)} of memory, a heap of ${approximateBytes(heapBytes)}: ${capacity} for state and clients`;
+  const capacity = formatBytes(memoryLimitOf(given), "compact");
+  const text = `${formatBytes(totalBytes, "compact")} of memory, a heap of ${formatBytes(heapBytes, "compact")}: ${capacity} for state and clients`;
   if (heapBytes > totalBytes)
     return warning(
       `${text}; the node may be killed for lack of memory before it collects garbage: lower --max-old-space-size to half the memory`,
@@ -125,9 +126,11 @@ const capacity: Examination = async ({ dataDir, retentionBytes, sessionBacklogBy
   // A default limit adapts to the free space, so only its least value counts.
   const least = (bytes: number): number => (bytes === AUTOMATIC ? limits.retentionBytesMin : bytes);
   const wanted = least(retentionBytes) + least(sessionBacklogBytes) + 8 * snapshotLogBytes;
-  const text = `${approximateBytes(free)} free at ${directory}`;
+  const text = `${formatBytes(free, "compact")} free at ${directory}`;
   return [
-    free >= wanted ? good(text) : warning(`${text}: messages and log may take ${approximateBytes(wanted)}`),
+    free >= wanted
+      ? good(text)
+      : warning(`${text}: messages and log may take ${formatBytes(wanted, "compact")}`),
   ];
 };
 

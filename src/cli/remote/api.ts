@@ -17,7 +17,7 @@ import type { Query } from "../../../clients/js/src/requests/address.js";
 import type { Request } from "../../../clients/js/src/requests/exchange.js";
 import { paged, type Send } from "../../../clients/js/src/requests/managing.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
-import { approximateBytes } from "../../../common/units.js";
+import { formatBytes } from "../../../common/format.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { requestOnce, withRetryAfter } from "./http.js";
@@ -99,7 +99,7 @@ function contentOf(value: unknown): Pick<Request, "headers" | "body"> {
   if (body.length > limits.accessDocumentBytesMax)
     throw new ClientFailure(
       "payload_too_large",
-      `as JSON the input has ${approximateBytes(body.length)}, and a node takes ${approximateBytes(limits.accessDocumentBytesMax)} at once`,
+      `as JSON the input has ${formatBytes(body.length, "compact")}, and a node takes ${formatBytes(limits.accessDocumentBytesMax, "compact")} at once`,
     );
   return { headers: { "content-type": "application/json" }, body };
 }

@@ -3,7 +3,7 @@
  * client commands start quickly.
  */
 
-import { approximateBytes } from "../../../common/units.js";
+import { formatBytes } from "../../../common/format.js";
 import { chooseMemory, containerBytes } from "../../base/runtime/given-memory.js";
 import type { ConfigSources, ServeConfig } from "../../config/config.js";
 import { parseFlags } from "../../config/flags.js";
@@ -76,6 +76,8 @@ export async function nodeConfig(
   if (config === "help") return config;
   chooseMemory(config.memoryBytes);
   if ((config.memoryBytes ?? 0) > containerBytes())
-    warn?.(`--memory has no effect: the machine or container has only ${approximateBytes(containerBytes())}`);
+    warn?.(
+      `--memory has no effect: the machine or container has only ${formatBytes(containerBytes(), "compact")}`,
+    );
   return config;
 }

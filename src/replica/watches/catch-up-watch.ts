@@ -2,10 +2,11 @@
  * Tracks this node's progress in catching up with the leader, for logging and GET /readyz. It polls the
  * leader, because only the leader knows how much is left.
  */
+
 import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
 import type { RaftNode } from "../../../cluster/node.js";
+import { formatBytes } from "../../../common/format.js";
 import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import { approximateBytes } from "../../../common/units.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 
@@ -23,7 +24,7 @@ const RESPONSES_PER_LINE = 10;
 
 /** Formats catch-up progress, for example as `120MiB of 400MiB left by log, about 3 s`. */
 export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: MemberCatchUp): string {
-  const bytes = `${approximateBytes(bytesLeft)} of ${approximateBytes(bytesTotal)} left by ${by}`;
+  const bytes = `${formatBytes(bytesLeft, "compact")} of ${formatBytes(bytesTotal, "compact")} left by ${by}`;
   if (secondsLeft === null) return bytes;
   return `${bytes}, about ${secondsLeft < 120 ? `${secondsLeft} s` : `${Math.round(secondsLeft / 60)} min`}`;
 }

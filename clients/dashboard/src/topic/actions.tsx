@@ -1,6 +1,5 @@
 /** The action buttons of a topic: clear its retained message, set its retention, and delete it. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
 import { formatDurationMs, monthsAsDays } from "../../../../common/units.js";
 import type { RetentionPreview } from "../../../js/src/wire.js";
 import { jangada, type RatedTopic, read } from "../api.js";
@@ -12,8 +11,6 @@ import { lossText } from "../removals.js";
 import { AgeField, keptText } from "../retention/age-field.js";
 import { ownAgeMsOf, ownBytesOf, sizeText } from "../retention/limit-texts.js";
 import { unlessGone } from "../unchanged.js";
-
-export const counted = (count: number): string => `${formatNumber(count)} message${count === 1 ? "" : "s"}`;
 
 interface ActionsProps {
   readonly info: RatedTopic;

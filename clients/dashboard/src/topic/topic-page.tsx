@@ -4,7 +4,7 @@
  */
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
-import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
+import { formatBytes, formatCount, formatNumber, formatSpan } from "../../../../common/format.js";
 import { HOME, node, type RatedTopic } from "../api.js";
 import { followLines, type MqttEndpoint } from "../command-lines.js";
 import { Commands } from "../commands.js";
@@ -16,7 +16,7 @@ import { hashOf } from "../route.js";
 import { SchemaLine } from "../schemas/schema-line.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
-import { Actions, counted } from "./actions.js";
+import { Actions } from "./actions.js";
 import { Changes } from "./changes.js";
 import { takenAt } from "./current.js";
 import { isFilter, topicWithin } from "./filters.js";
@@ -225,7 +225,7 @@ function describeStatistics({ messages, imported, bytes, nextOffset, rates }: Ra
   const rate = rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
   const all = nextOffset > messages && `${formatNumber(nextOffset)} published`;
   const history = imported !== undefined && `${formatNumber(imported)} imported`;
-  const parts = [rate, `${counted(messages)} stored (${formatBytes(bytes)})`, all, history];
+  const parts = [rate, `${formatCount(messages, "message")} stored (${formatBytes(bytes)})`, all, history];
   return parts.map((part) => (part === false ? "" : ` · ${part}`)).join("");
 }
 

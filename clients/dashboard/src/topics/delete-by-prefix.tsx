@@ -1,7 +1,7 @@
 /** A dialog that deletes all topics with a given prefix, after previewing what will be deleted. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
 import { removalsText } from "../../../../common/removals.js";
 import { jangada } from "../api.js";
 import { Dialog } from "../dialog.js";
@@ -14,9 +14,6 @@ interface DeleteProps {
   readonly prefix: string;
   readonly onDeleted: (outcome: string) => void;
 }
-
-const counted = (count: number, thing: string): string =>
-  `${formatNumber(count)} ${thing}${count === 1 ? "" : "s"}`;
 
 export function DeleteByPrefix(props: DeleteProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
@@ -53,12 +50,12 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
     if (value("word").trim().toLowerCase() !== "delete") throw new Error('type "delete" to confirm');
     const { topics } = await jangada.topics.deleteByPrefix(prefix);
     close();
-    onDeleted(`deleted ${counted(topics, "topic")}`);
+    onDeleted(`deleted ${formatCount(topics, "topic")}`);
   };
   const { topics, bytes, first } = result;
   return (
     <Form
-      action={`Delete ${counted(topics, "topic")}`}
+      action={`Delete ${formatCount(topics, "topic")}`}
       isDangerous
       takesFocus
       onSubmit={remove}
@@ -71,7 +68,7 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
         </code>{" "}
         will be deleted for good:{" "}
         <strong>
-          {counted(topics, "topic")} with {removalsText(result) || "0 messages"}
+          {formatCount(topics, "topic")} with {removalsText(result) || "0 messages"}
         </strong>{" "}
         ({formatBytes(bytes)}).
       </p>
