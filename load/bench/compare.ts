@@ -1,4 +1,4 @@
-/** Runs benchmarks against other servers or an older build. The options are in docs/operations/measuring.md. */
+/** Runs benchmarks against other servers or an older build. The options are in docs/internals/benchmarks.md. */
 
 import { Options } from "../lib/options.js";
 import { runMain } from "../lib/support.js";

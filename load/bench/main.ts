@@ -1,4 +1,4 @@
-/** `npm run bench` lists and starts the benchmarks. docs/operations/measuring.md describes their options and the servers they compare. */
+/** `npm run bench` lists and starts the benchmarks. docs/internals/benchmarks.md describes their options and the servers they compare. */
 import { launch, type Program } from "../lib/launcher.js";
 
 function comparison(parts: string, summary: string): Program {
