@@ -17,9 +17,12 @@ export const disk = (condition: Partial<MemberView["disk"]>): Partial<MemberView
 
 export function viewsOf(count: number, { down = [], cut = [], views = {} }: Faults = {}) {
   const running = idsOf(count).filter((id) => !down.includes(id));
+  const connectedTo = (id: string): string[] =>
+    views[id]?.connected ?? running.filter((to) => to !== id && !cut.includes([id, to].sort().join("-")));
   const viewOf = (id: string): MemberView => ({
     leaderId: "1",
-    connected: running.filter((to) => to !== id && !cut.includes([id, to].sort().join("-"))),
+    connected: connectedTo(id),
+    reached: connectedTo(id),
     losses: {},
     disk: { hungMs: null, slowMs: null, typicalMs: 2 },
     runningMs: 60_000,
@@ -29,6 +32,9 @@ export function viewsOf(count: number, { down = [], cut = [], views = {} }: Faul
     mayReplicate: true,
     farBehind: [],
     handedOverMs: null,
+    cannotCommit: false,
+    steppedDownAgoMs: null,
+    overload: null,
     ...views[id],
   });
   return new Map(running.map((id) => [id, views[id] === null ? null : viewOf(id)]));

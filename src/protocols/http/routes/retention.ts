@@ -165,9 +165,7 @@ export const retentionRoutes: readonly Route[] = [
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
   }),
 
-  // This route previews how many messages a change to a topic's retention would delete. A dry-run flag on
-  // PATCH /topic would be unsafe: an older node behind the same address would ignore the flag and apply the
-  // change.
+  // This route previews how many messages a change to a topic's retention would delete.
   route({
     operationId: "previewTopicRetention",
     method: "GET",
@@ -227,7 +225,7 @@ export const retentionRoutes: readonly Route[] = [
           ),
           unanswered: z
             .array(z.string())
-            .describe("The members that did not respond, because they are down or run an older release."),
+            .describe("The members that did not respond, because they are down or busy."),
         })
         .meta({ id: "PostponedRemovals" }),
     },

@@ -192,7 +192,7 @@ const ALL_ROUTES = {
           .string()
           .optional()
           .describe(
-            "Lists which of the parameters `last`, `since`, `presence`, `until`, `latest`, `publisher` and `watch` were applied. Older nodes ignore those parameters and do not send this header.",
+            "Lists which of the parameters `last`, `since`, `presence`, `until`, `latest`, `publisher` and `watch` were applied.",
           ),
         [SCOPE_HEADER]: z
           .string()

@@ -20,8 +20,7 @@ const hole = z.object({
 /** The explanation and advice shown to operators for each state of a corrupt file. */
 export const DAMAGE_ADVICE = {
   repairing: "The node is repairing it. Check the disk.",
-  unanswered:
-    "A member that may have a copy is down, behind or of an older release. Start, upgrade or remove that member.",
+  unanswered: "A member that may have a copy is down or behind. Start or remove that member.",
   "no-room": "The disk has too little free space for a repaired copy. Free up space.",
   "no-copy":
     "There is no intact copy. Restore a backup, or run `jangada damage give-up` at this node to continue without the damaged messages.",

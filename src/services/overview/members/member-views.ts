@@ -41,20 +41,19 @@ const memberView = z.object({
   farBehind: z.array(z.string()),
   /** How long ago it gave up leadership because of its slow disk, or `null` if it has not since it started. */
   handedOverMs: z.number().nullable(),
-  // Releases up to 1.2 omit the remaining fields.
   /** The members to which it is connected, or was within `REACHED_MS`. */
-  reached: z.array(z.string()).optional(),
+  reached: z.array(z.string()),
   /** Whether its writes are stuck (see src/replica/watches/stuck-write-watch.ts). */
-  cannotCommit: z.boolean().optional(),
+  cannotCommit: z.boolean(),
   /** How long ago it gave up leadership because it committed nothing, or `null` if it has not since it started. */
-  steppedDownAgoMs: z.number().nullable().optional(),
+  steppedDownAgoMs: z.number().nullable(),
   /** Set while it is overloaded: how long it stalled in the last minute, and whether it sends its clients away. */
-  overload: z.object({ stalledMs: z.number(), shedsClients: z.boolean() }).nullable().optional(),
+  overload: z.object({ stalledMs: z.number(), shedsClients: z.boolean() }).nullable(),
 });
 
 export type MemberView = z.infer<typeof memberView>;
 
-/** The view of each member that responded. It is `null` for a member whose release is too old to give one. */
+/** The view of each member that responded. It is `null` for a member that runs but gave none. */
 export type ViewsByMember = ReadonlyMap<string, MemberView | null>;
 
 export interface MemberViewsOptions {
@@ -123,7 +122,7 @@ export class MemberViews {
  * did not respond, but that another one reaches, counts as running and connected, with an unknown view.
  */
 export function settled(views: ViewsByMember): ViewsByMember {
-  const reachedBy = (view: MemberView | null): readonly string[] => view?.reached ?? view?.connected ?? [];
+  const reachedBy = (view: MemberView | null): readonly string[] => view?.reached ?? [];
   const late = [...views.values()].flatMap(reachedBy).filter((id) => !views.has(id));
   const result = new Map<string, MemberView | null>(late.map((id) => [id, null]));
   for (const [id, view] of views)
