@@ -84,11 +84,6 @@ export class CopyGuard {
   #isSaving = false;
   /** The latest report of each peer since this member began to abstain. */
   readonly #reports = new Map<NodeId, Report>();
-  /**
-   * The peers that do not know the RPC for a report, because they run 1.0.0 or 1.1.0. Their pre-vote requests
-   * serve instead, which they keep sending while there is no leader.
-   */
-  readonly #olderPeers = new Set<NodeId>();
   /** The leader with the highest term whose messages this member has ignored. */
   #leader: { readonly id: NodeId; readonly term: Term } | null = null;
 
@@ -123,8 +118,6 @@ export class CopyGuard {
     if (kind === MSG_HEARTBEAT && hasForgotten(this.#options.core, term, commit)) this.#markAsCopy();
     if (!this.#isAbstaining) return true;
     const end = { term: logTerm, index };
-    if (kind === MSG_PRE_VOTE && this.#olderPeers.has(from))
-      this.#reports.set(from, { term: term - 1, end, voters: [] });
     if (this.#bound !== null)
       return (kind !== MSG_VOTE && kind !== MSG_PRE_VOTE) || !isBehind(end, this.#bound.end);
     if ((kind === MSG_HEARTBEAT || kind === MSG_APPEND) && term >= (this.#leader?.term ?? 0))
@@ -224,7 +217,7 @@ export class CopyGuard {
     else this.#reports.set(id, { term, end: { term: lastTerm, index: lastIndex }, voters });
   }
 
-  /** Uses only RPCs that every release knows. A read index proves a quorum, in which this member has no part. */
+  /** A read index proves a quorum, in which this member has no part. */
   async #askLeader(leaderId: NodeId, term: Term): Promise<void> {
     const { id, core } = this.#options;
     const { index } = await this.#call(leaderId, READ_INDEX_METHOD);
@@ -240,9 +233,7 @@ export class CopyGuard {
     try {
       const { params } = await this.#options.calls.call(to, method, {}, TIMEOUT);
       return this.#options.core.isOpen ? params : {};
-    } catch (error) {
-      if (method === METHOD && error instanceof ClusterError && error.code === "call_failed")
-        this.#olderPeers.add(to);
+    } catch {
       return {};
     }
   }

@@ -3,7 +3,7 @@
  * original runs. They would have two votes, and take each other's connections. There are three rules:
  *
  * 1. A node that starts at a new address first dials its former ones. It stops if another process answers
- *    there as this member. This needs no help from its peers, so it works beside any release.
+ *    there as this member. This needs no help from its peers.
  * 2. A node accepts no second process for a member while it hears the first. It refuses the second as a
  *    duplicate once the first has answered a new handshake. Incoming data is no such proof, because the
  *    network may still be delivering it after the process has exited.
@@ -11,7 +11,7 @@
  *    Exactly one therefore stops even if the peers have accepted different processes.
  */
 import type { NodeId } from "../base/types.js";
-import { type HandshakeSelf, isSameProcess, type PeerIdentity, type PeerProcess } from "./handshake.js";
+import { type HandshakeSelf, isSameProcess, type PeerProcess, type ProcessIdentity } from "./handshake.js";
 import { type IdentifyOptions, identify } from "./identify.js";
 import type { TransportTimings } from "./timings.js";
 import type { Duplicate } from "./transport.js";
@@ -34,8 +34,8 @@ export interface DuplicateRefusal {
 
 /** A second process that keeps dialing this node. */
 interface Contest {
-  readonly first: PeerIdentity;
-  readonly second: PeerIdentity;
+  readonly first: ProcessIdentity;
+  readonly second: ProcessIdentity;
   readonly sinceMs: number;
   /** When the first process last answered a handshake. */
   answeredMs: number;
@@ -47,7 +47,7 @@ const REPORT_MS = 5 * 60_000;
 
 export class Duplicates {
   readonly #options: DuplicatesOptions;
-  /** The contests of each member, by the id or the address of the second process. */
+  /** The contests of each member, by the id of the second process. */
   readonly #contests = new Map<NodeId, Map<string, Contest>>();
   readonly #seen = new Map<NodeId, { readonly duplicate: Duplicate; readonly atMs: number }>();
   readonly #stopped = new AbortController();
@@ -65,7 +65,7 @@ export class Duplicates {
   /** Applies rule 1, and resolves with whether this process may dial its peers. */
   async checkFormerAddresses(addresses: readonly string[]): Promise<boolean> {
     const { id } = this.#options.self();
-    const isTwin = (peer: PeerIdentity | null): boolean => peer !== null && this.#isOwnDuplicate(peer);
+    const isTwin = (peer: ProcessIdentity | null): boolean => peer !== null && this.#isOwnDuplicate(peer);
     const answers = await Promise.all(addresses.map((address) => this.#identify(address, id, isTwin)));
     const other = addresses.find((_, at) => isTwin(answers[at] ?? null));
     if (other !== undefined) this.#giveUp(other);
@@ -73,7 +73,7 @@ export class Duplicates {
   }
 
   /** Reports an authenticated process that has dialed this one, if it claims to be this member. */
-  dialedBy(peer: PeerIdentity): void {
+  dialedBy(peer: ProcessIdentity): void {
     if (this.#isOwnDuplicate(peer)) this.#report(this.#options.self(), peer);
   }
 
@@ -81,7 +81,7 @@ export class Duplicates {
    * Applies rule 2 to a connection from `second`, while `first` is heard. Returns `null` if it is too early
    * to tell. The connection is then closed without a verdict, so that an ordinary restart redials at once.
    */
-  refusalOf(first: PeerIdentity, second: PeerIdentity): DuplicateRefusal | null {
+  refusalOf(first: ProcessIdentity, second: ProcessIdentity): DuplicateRefusal | null {
     const { nowMs, timings } = this.#options;
     const contest = this.#contestOf(first, second);
     const text = describe(first, second);
@@ -96,8 +96,7 @@ export class Duplicates {
   /** Applies rule 3. `isAccepted` says whether this process has a link to any peer. */
   refused(other: PeerProcess, isAccepted: boolean): void {
     const self = this.#options.self();
-    // A process without an id runs an older release, which would not stop. So it counts as the older one.
-    const isOlder = (self.processId ?? "") < (other.processId ?? "");
+    const isOlder = self.processId < other.processId;
     if (!isOlder || !isAccepted) this.#giveUp(other.address);
   }
 
@@ -106,13 +105,13 @@ export class Duplicates {
     this.#stopped.abort();
   }
 
-  #contestOf(first: PeerIdentity, second: PeerIdentity): Contest {
+  #contestOf(first: ProcessIdentity, second: ProcessIdentity): Contest {
     const contests = this.#contests.get(first.id) ?? new Map<string, Contest>();
     this.#contests.set(first.id, contests);
     const nowMs = this.#options.nowMs();
     for (const [key, known] of contests)
       if (!isSameProcess(known.first, first) || nowMs - known.sinceMs > REPORT_MS) contests.delete(key);
-    const key = second.processId ?? second.address;
+    const key = second.processId;
     const contest = contests.get(key) ?? {
       first,
       second,
@@ -137,21 +136,21 @@ export class Duplicates {
   #identify(
     address: string,
     to: NodeId,
-    introducesTo: (peer: PeerIdentity) => boolean,
-  ): Promise<PeerIdentity | null> {
+    introducesTo: (peer: ProcessIdentity) => boolean,
+  ): Promise<ProcessIdentity | null> {
     const { self, resolve, ticker, timings } = this.#options;
     const { signal } = this.#stopped;
     const timeoutMs = timings.silenceMs;
     return identify(address, to, { self: self(), resolve, ticker, timeoutMs, signal, introducesTo });
   }
 
-  #isOwnDuplicate(peer: PeerIdentity): boolean {
+  #isOwnDuplicate(peer: ProcessIdentity): boolean {
     const self = this.#options.self();
     const isThisMember = peer.id === self.id && peer.tag === self.tag && peer.clusterId === self.clusterId;
     return isThisMember && !isSameProcess(peer, self);
   }
 
-  #report(first: PeerIdentity, second: PeerIdentity): void {
+  #report(first: ProcessIdentity, second: ProcessIdentity): void {
     const duplicate = { id: first.id, address: first.address, newcomer: second.address };
     this.#seen.set(first.id, { duplicate, atMs: this.#options.nowMs() });
     const { id: peer, address, newcomer } = duplicate;
@@ -169,6 +168,6 @@ export class Duplicates {
   }
 }
 
-function describe(first: PeerIdentity, second: PeerIdentity): string {
+function describe(first: ProcessIdentity, second: ProcessIdentity): string {
   return `two processes run as node ${first.id}: the member at ${first.address}, and a duplicate at ${second.address}, which is refused and must be stopped`;
 }

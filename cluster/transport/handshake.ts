@@ -41,7 +41,7 @@ export type HandshakeRefusalCode =
   | "wrong_cluster"
   | "wrong_node_id"
   | "member_unknown"
-  // Sent only to empty nodes and to duplicates. Release 1.0.0 does not know this code, and just redials.
+  // Sent only to empty nodes and to duplicates.
   | "member_exists"
   | "member_removed"
   | "member_wiped";
@@ -60,15 +60,19 @@ export interface PeerIdentity {
    * it had data before.
    */
   readonly empty?: "new" | "wiped";
+}
+
+/** The identity of a node's process, which the transport needs in order to detect duplicates. */
+export interface ProcessIdentity extends PeerIdentity {
   /**
-   * Tells this process from others with a copy of its data directory. Ids sort by the time of startup.
-   * Releases up to 1.2 send none.
+   * Tells this process from others with a copy of its data directory. Ids sort by the time of startup. It is ""
+   * for a process that is too old to be a peer (see `isTooOld`).
    */
-  readonly processId?: string;
+  readonly processId: string;
 }
 
 /** One of the processes that claim to be a member. */
-export type PeerProcess = Pick<PeerIdentity, "address" | "processId">;
+export type PeerProcess = Pick<ProcessIdentity, "address" | "processId">;
 
 /** The rejection in a VERDICT. */
 export interface Refusal {
@@ -99,7 +103,7 @@ export interface ProbeResult {
 }
 
 /** This node's identity, secret and TLS state for one handshake. */
-export interface HandshakeSelf extends PeerIdentity {
+export interface HandshakeSelf extends ProcessIdentity {
   /** The cluster's secret; empty for none. */
   readonly secret: Uint8Array;
   /** The secrets that this node accepts from peers, two during a rotation. Defaults to `secret` alone. */
@@ -119,7 +123,7 @@ export interface HandshakeSelf extends PeerIdentity {
 
 /** The outcome of a handshake on the accepting side: who dialed, and whether that node was accepted. */
 export interface Decision {
-  readonly peer: PeerIdentity;
+  readonly peer: ProcessIdentity;
   readonly lane: Lane;
   /** The reason why the peer was rejected, or `null` if it was accepted. */
   readonly refusal: HandshakeRefusalCode | null;
@@ -137,12 +141,11 @@ export interface Decision {
  */
 export type Admit = (peer: PeerIdentity) => HandshakeRefusalCode | null;
 
-interface Hello extends PeerIdentity {
+interface Hello extends ProcessIdentity {
   readonly to: NodeId;
   /**
    * The random id that the sender has on record for the receiver's data directory. It lets the receiver
-   * detect that it is running on a different directory. It is "" if the sender does not know the id, or runs
-   * release 1.0.0 or older.
+   * detect that it is running on a different directory. It is "" if the sender does not know the id.
    */
   readonly toTag: string;
   readonly lane: Lane;
@@ -159,7 +162,8 @@ const LANES: ReadonlySet<unknown> = new Set<Lane>(["control", "entries", "bulk"]
 const REFUSAL_TEXTS: Readonly<Record<HandshakeRefusalCode, string>> = {
   peer_unauthorized:
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
-  peer_version: "the two nodes have no version of the peer protocol in common: upgrade the older one",
+  peer_version:
+    "one of the two nodes runs a release that is too old for the other: from a release before 1.3.0, stop all members and start the new build, or go through 1.3.0",
   wrong_cluster:
     "the two nodes belong to different clusters: check the peer's address; the nodes of a new cluster need the same --initial-cluster, and either the same restored backup or none",
   wrong_node_id: "the node at that address has another id: check --initial-cluster or --join",
@@ -204,9 +208,13 @@ export function newProcessId(nowMs: number): string {
   return `${String(Math.floor(nowMs)).padStart(15, "0")}-${randomBytes(8).toString("hex")}`;
 }
 
-/** Compares two processes of one member. Those of older releases differ only in their addresses. */
 export function isSameProcess(one: PeerProcess, other: PeerProcess): boolean {
-  return one.processId === other.processId && (one.processId !== undefined || one.address === other.address);
+  return one.processId === other.processId;
+}
+
+/** Returns whether a peer runs a release before 1.3.0. Those have the same protocol version, but no process id. */
+export function isTooOld({ processId }: PeerProcess): boolean {
+  return processId === "";
 }
 
 /** Returns a cryptographically random nonce, so that a recorded handshake cannot be replayed. */
@@ -247,7 +255,7 @@ export class DialerHandshake {
    */
   respond(
     content: Buffer,
-  ): { readonly proof: Uint8Array; readonly peer: PeerIdentity; readonly hasTls: boolean } | null {
+  ): { readonly proof: Uint8Array; readonly peer: ProcessIdentity; readonly hasTls: boolean } | null {
     const [challenge, mac] = splitMac(content);
     const acceptor = readChallenge(challenge);
     this.#challenge = challenge;
@@ -274,8 +282,8 @@ export class DialerHandshake {
     if (code === "") return null;
     if (!isRefusalCode(code)) throw malformedFrame("verdict");
     const refusal = { code, text: isText(text) ? text : REFUSAL_TEXTS[code] };
-    if (code !== "member_exists" || !isText(address)) return refusal;
-    return { ...refusal, other: { address, ...(isText(processId) && { processId }) } };
+    if (code !== "member_exists" || !isText(address) || !isText(processId)) return refusal;
+    return { ...refusal, other: { address, processId } };
   }
 
   #mac(role: string): Buffer {
@@ -332,9 +340,9 @@ export class AcceptorHandshake {
     const text = refusal === null ? "" : isShutOut ? SHUT_OUT : REFUSAL_TEXTS[refusal];
     const { lane, to, toTag } = dialer;
     const peer = namesOf(dialer);
-    const isAuthenticated = refusal !== "peer_unauthorized";
+    const isCredible = refusal !== "peer_unauthorized" && refusal !== "peer_version";
     const expectsOtherDirectory =
-      isAuthenticated && isSameOrReplacementId(to, this.#self.id) && toTag !== "" && toTag !== this.#self.tag;
+      isCredible && isSameOrReplacementId(to, this.#self.id) && toTag !== "" && toTag !== this.#self.tag;
     return {
       verdict: Buffer.concat([toJson({ code, text }), this.#mac(`verdict ${code}`)]),
       decision: {
@@ -342,7 +350,7 @@ export class AcceptorHandshake {
         lane,
         refusal,
         ...(expectsOtherDirectory && { expectsOtherDirectory }),
-        ...(isAuthenticated && isProbe(this.#self, peer) && { probe: { peer, to, toTag } }),
+        ...(isCredible && isProbe(this.#self, peer) && { probe: { peer, to, toTag } }),
       },
     };
   }
@@ -356,7 +364,8 @@ export class AcceptorHandshake {
 
   #checkDialer(dialer: Hello, admit: Admit): HandshakeRefusalCode | null {
     const { oldest, newest } = dialer;
-    if (oldest > PROTOCOL_VERSION || newest < PROTOCOL_VERSION_OLDEST) return "peer_version";
+    if (oldest > PROTOCOL_VERSION || newest < PROTOCOL_VERSION_OLDEST || isTooOld(dialer))
+      return "peer_version";
     if (isSuccessor(this.#self, dialer)) return "member_removed";
     if (isOtherCluster(this.#self, dialer)) return "wrong_cluster";
     return checkDial(this.#self.id, { peer: namesOf(dialer), to: dialer.to }, admit);
@@ -389,8 +398,8 @@ export function isProbe(self: PeerIdentity, peer: PeerIdentity): boolean {
   return self.empty !== undefined || peer.empty !== undefined;
 }
 
-function namesOf({ id, clusterId, tag, address, empty, processId }: PeerIdentity): PeerIdentity {
-  return { id, clusterId, tag, address, ...(empty && { empty }), ...(processId && { processId }) };
+function namesOf({ id, clusterId, tag, address, empty, processId }: ProcessIdentity): ProcessIdentity {
+  return { id, clusterId, tag, address, ...(empty && { empty }), processId };
 }
 
 function isOtherCluster(self: PeerIdentity, peer: PeerIdentity): boolean {
@@ -449,17 +458,25 @@ function readHello(content: Buffer): Hello {
  * peer's identity, and whether it supports TLS. The peer's protocol versions only have to be well formed
  * here, because it is the peer that checks compatibility.
  */
-function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
+function readChallenge(content: Buffer): { readonly peer: ProcessIdentity; readonly hasTls: boolean } {
   const facts = parseFrameJson(content.toString("utf8"));
   readVersions(facts);
   return { peer: readIdentity(facts), hasTls: facts["tls"] === true };
 }
 
-function readIdentity({ id, clusterId, tag, address, nonce, empty, processId }: CallParams): PeerIdentity {
-  if (!isNodeId(id) || !isText(clusterId) || !isText(tag) || !isText(address))
+function readIdentity({
+  id,
+  clusterId,
+  tag,
+  address,
+  nonce,
+  empty,
+  processId = "",
+}: CallParams): ProcessIdentity {
+  if (!isNodeId(id) || !isText(clusterId) || !isText(tag) || !isText(address) || !isText(processId))
     throw malformedFrame("identity");
   if (typeof nonce !== "string" || !/^[0-9a-f]{32,128}$/.test(nonce)) throw malformedFrame("nonce");
-  const identity = { id, clusterId, tag, address, ...(isText(processId) && { processId }) };
+  const identity = { id, clusterId, tag, address, processId };
   if (empty === undefined) return identity;
   if (empty !== "new" && empty !== "wiped") throw malformedFrame("identity");
   return { ...identity, empty };

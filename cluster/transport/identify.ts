@@ -1,7 +1,7 @@
 /** Finds out which process answers at a peer address, with a handshake that never becomes a link. */
 import type { NodeId, Timers } from "../base/types.js";
 import { encodeLinkFrame, WireKind } from "./frame-codec.js";
-import { DialerHandshake, type HandshakeSelf, type PeerIdentity } from "./handshake.js";
+import { DialerHandshake, type HandshakeSelf, type ProcessIdentity } from "./handshake.js";
 import { PeerConnection } from "./peer-connection.js";
 import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.js";
 import { bindingOf, dialTls } from "./peer-tls.js";
@@ -16,7 +16,7 @@ export interface IdentifyOptions {
    * Returns whether to finish the handshake, so that the other process learns of this one. A member would
    * take that for a new link and close its present one, so use it only on a process that will refuse.
    */
-  readonly introducesTo?: (peer: PeerIdentity) => boolean;
+  readonly introducesTo?: (peer: ProcessIdentity) => boolean;
 }
 
 /**
@@ -27,7 +27,7 @@ export function identify(
   address: string,
   to: NodeId,
   options: IdentifyOptions,
-): Promise<PeerIdentity | null> {
+): Promise<ProcessIdentity | null> {
   const { self, ticker, timeoutMs, signal, introducesTo } = options;
   const target = parseAddress(address);
   if (target === null || signal.aborted) return Promise.resolve(null);
@@ -35,7 +35,7 @@ export function identify(
     const tcp = connectToPeer(target.host, target.port, options.resolve);
     const socket = self.hasTls === true ? dialTls(tcp) : tcp;
     let handshake: DialerHandshake | null = null;
-    let peer: PeerIdentity | null = null;
+    let peer: ProcessIdentity | null = null;
     const close = (): void => connection.fail(new Error("the address has been checked"));
     const cancelTimeout = ticker.after(timeoutMs, close);
     signal.addEventListener("abort", close);

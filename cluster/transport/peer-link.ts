@@ -16,13 +16,13 @@ import {
   WireKind,
 } from "./frame-codec.js";
 import {
-  type Admit,
   DialerHandshake,
   type HandshakeRefusalCode,
   type HandshakeSelf,
   isProbe,
-  type PeerIdentity,
+  isTooOld,
   type ProbeResult,
+  type ProcessIdentity,
   type Refusal,
   refusalText,
 } from "./handshake.js";
@@ -63,7 +63,7 @@ export interface PeerLinkOptions {
   readonly resolve: PeerNameResolver;
   /** Returns this node's current identity and secret for a handshake. */
   readonly self: () => HandshakeSelf;
-  readonly admit: Admit;
+  readonly admit: (peer: ProcessIdentity) => HandshakeRefusalCode | null;
   readonly ticker: Timers;
   /** Returns the monotonic time, excluding periods in which this node's event loop was stalled. */
   readonly nowMs: () => number;
@@ -75,7 +75,7 @@ export interface PeerLinkOptions {
    */
   readonly onUnreachable: (hasHungUp: boolean) => void;
   readonly onHeard: () => void;
-  readonly onMet: (peer: PeerIdentity) => void;
+  readonly onMet: (peer: ProcessIdentity) => void;
   readonly onRefused: (refusal: Refusal) => void;
   readonly onProbed: (result: ProbeResult) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
@@ -93,12 +93,12 @@ export class PeerLink {
    * The authenticated identity of the remote node. It is set during the handshake, before that node has
    * accepted or rejected this one.
    */
-  #acceptor: PeerIdentity | null = null;
+  #acceptor: ProcessIdentity | null = null;
   #isConnected = false;
   #isTls = false;
   /**
    * Whether to make one plaintext attempt at the same address. It is set when the peer closes the connection
-   * during the TLS handshake, as releases without TLS support do.
+   * during the TLS handshake, as a node without a cluster secret does. That attempt only finds out why.
    */
   #triesPlain = false;
   #isUp = false;
@@ -249,8 +249,9 @@ export class PeerLink {
     if (handshake === null || this.#isUp) throw malformedFrame(`kind ${kind} on a link that only sends`);
     if (kind === WireKind.Challenge && this.#acceptor === null) {
       const response = handshake.respond(content);
-      if (response === null) {
-        this.#refused({ code: "peer_unauthorized", text: refusalText("peer_unauthorized") });
+      if (response === null || isTooOld(response.peer)) {
+        const code = response === null ? "peer_unauthorized" : "peer_version";
+        this.#refused({ code, text: refusalText(code) });
         return;
       }
       if (response.hasTls && this.#triesPlain) {
@@ -273,7 +274,7 @@ export class PeerLink {
    * Closes the connection because this node or its peer has an empty data directory, and so runs no Raft
    * yet. The link keeps reconnecting, to notice when that changes.
    */
-  #probed(peer: PeerIdentity, refusal: HandshakeRefusalCode | null): void {
+  #probed(peer: ProcessIdentity, refusal: HandshakeRefusalCode | null): void {
     this.#wasProbe = true;
     this.#connection?.fail(new Error("an empty node runs no Raft"));
     this.#options.onProbed({ to: this.#options.peer, address: this.#address, peer, refusal });
@@ -289,7 +290,7 @@ export class PeerLink {
    * Completes the handshake after the remote node has accepted this one. Verifies that the remote node is the
    * expected member, and then starts sending.
    */
-  #welcomed(acceptor: PeerIdentity): void {
+  #welcomed(acceptor: ProcessIdentity): void {
     const { peer, admit, lane, onWarning, onMet } = this.#options;
     const objection = acceptor.id === peer ? admit(acceptor) : "wrong_node_id";
     if (objection !== null) {
@@ -301,8 +302,6 @@ export class PeerLink {
       );
       return;
     }
-    if (this.#triesPlain)
-      onWarning({ peer }, "the link to a peer is not encrypted until that peer is upgraded");
     this.#isUp = true;
     this.#upMs = this.#options.nowMs();
     this.#options.onHeard();
@@ -314,9 +313,9 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // Connect without TLS next time if the peer hung up during the TLS handshake, because it may run an older
-    // release without TLS. Only socket errors have a `code`, so the last test keeps this node's own timeout
-    // from counting as a hang-up.
+    // Connect without TLS next time if the peer hung up during the TLS handshake, because it may have no
+    // cluster secret. Only socket errors have a `code`, so the last test keeps this node's own timeout from
+    // counting as a hang-up.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;

@@ -24,7 +24,8 @@ import {
   type HandshakeSelf,
   type InboundDial,
   isSameProcess,
-  type PeerIdentity,
+  type ProcessIdentity,
+  refusalText,
 } from "./handshake.js";
 import { isMalformedFrame, PeerConnection } from "./peer-connection.js";
 import { listenForPeers, type PeerServer, type PeerSocket } from "./peer-sockets.js";
@@ -49,9 +50,9 @@ export interface PeerListenerOptions {
   readonly onFrame: (from: NodeId, frame: PeerFrame) => void;
   readonly onAccepted: () => void;
   readonly onHeard: (from: NodeId) => void;
-  readonly onOtherDirectoryExpected?: ((peer: PeerIdentity) => void) | undefined;
+  readonly onOtherDirectoryExpected?: ((peer: ProcessIdentity) => void) | undefined;
   readonly onDialed?: ((dial: InboundDial) => void) | undefined;
-  readonly onMet: (peer: PeerIdentity) => void;
+  readonly onMet: (peer: ProcessIdentity) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
 }
 
@@ -114,7 +115,7 @@ export class PeerListener {
   }
 
   /** Returns the other process that is connected as the member `peer`, or `null` if none was heard recently. */
-  rivalOf(peer: PeerIdentity): PeerIdentity | null {
+  rivalOf(peer: ProcessIdentity): ProcessIdentity | null {
     const connection = this.#peers.get(keyOf(peer.id, "control"));
     const rival = connection?.isHeard ? connection.identity : null;
     return rival === null || isSameProcess(rival, peer) ? null : rival;
@@ -153,7 +154,7 @@ export class PeerListener {
     this.#options.onAccepted();
   }
 
-  #proven(accepted: AcceptedConnection, peer: PeerIdentity, lane: Lane): void {
+  #proven(accepted: AcceptedConnection, peer: ProcessIdentity, lane: Lane): void {
     const key = keyOf(peer.id, lane);
     // An earlier process of the member may only be paused, and must not resume on its other lanes.
     for (const other of this.#peers.values()) {
@@ -176,8 +177,8 @@ function keyOf(peer: NodeId, lane: Lane): string {
 }
 
 interface AcceptedEvents {
-  onProven(peer: PeerIdentity, lane: Lane): void;
-  rivalOf(peer: PeerIdentity): PeerIdentity | null;
+  onProven(peer: ProcessIdentity, lane: Lane): void;
+  rivalOf(peer: ProcessIdentity): ProcessIdentity | null;
   onClose(): void;
 }
 
@@ -192,7 +193,7 @@ class AcceptedConnection {
   readonly #remote: string;
   #peer: NodeId | null = null;
   /** The identity of the peer, or `null` until it is accepted. */
-  identity: PeerIdentity | null = null;
+  identity: ProcessIdentity | null = null;
   #heardMs: number;
   readonly #acceptedMs: number;
   /** Whether data has arrived since the last pong, so that another pong is due. */
@@ -286,7 +287,7 @@ class AcceptedConnection {
   }
 
   /** Ends the handshake with `peer`, because the process `rival` is connected as the same member. */
-  #turnAway(handshake: AcceptorHandshake, rival: PeerIdentity, peer: PeerIdentity): void {
+  #turnAway(handshake: AcceptorHandshake, rival: ProcessIdentity, peer: ProcessIdentity): void {
     const refusal = this.#options.duplicates.refusalOf(rival, peer);
     if (refusal === null) this.close("another process may still be this peer");
     else this.#connection?.end(encodeLinkFrame(WireKind.Verdict, handshake.refuseDuplicate(refusal)));
@@ -301,7 +302,7 @@ class AcceptedConnection {
     if (expectsOtherDirectory) this.#options.onOtherDirectoryExpected?.(peer);
     if (refusal === "wrong_node_id") this.#options.duplicates.dialedBy(peer);
     if (refusal !== null) {
-      const facts = { code: refusal, peer: peer.id, remote: this.#remote };
+      const facts = { code: refusal, peer: peer.id, remote: this.#remote, reason: refusalText(refusal) };
       this.#options.onWarning(facts, "a node was refused at the peer port");
       // Close gracefully so that the peer can read the rejection. The handshake timeout still limits how long
       // the connection stays open.

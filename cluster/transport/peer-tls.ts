@@ -24,7 +24,7 @@ export function dialTls(socket: Socket): TLSSocket {
 
 /**
  * Detects from the first bytes whether an inbound connection uses TLS. Calls `onChosen` with a TLS socket if
- * it does, and otherwise with the plain socket, for releases without TLS support.
+ * it does, and otherwise with the plain socket, so that a node without a secret learns why it is refused.
  */
 export function acceptTls(socket: Socket, onChosen: (socket: Socket) => void): void {
   socket.on("readable", function choose(): void {

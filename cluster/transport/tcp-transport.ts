@@ -21,6 +21,7 @@ import type {
   InboundDial,
   PeerIdentity,
   ProbeResult,
+  ProcessIdentity,
   Refusal,
 } from "./handshake.js";
 import { PeerLink } from "./peer-link.js";
@@ -51,17 +52,12 @@ export interface TcpTransportOptions {
    * handshake with a peer, because joining or bootstrapping a cluster changes the cluster id.
    */
   readonly identity: () => Pick<PeerIdentity, "clusterId" | "tag" | "empty">;
-  /** The id of this process (`newProcessId`). Tests omit it to simulate an older release. */
-  readonly processId?: string;
+  /** The id of this process (`newProcessId`). */
+  readonly processId: string;
   /** The secret with which the cluster's nodes authenticate each other. It is empty if none is configured. */
   readonly secret: Uint8Array;
   /** The secrets that this node accepts from peers, two during a rotation. Defaults to `secret` alone. */
   readonly acceptedSecrets?: readonly Uint8Array[] | undefined;
-  /**
-   * Whether to encrypt peer connections. Defaults to true if there is a secret. Tests set it to false to
-   * simulate an older release.
-   */
-  readonly hasTls?: boolean;
   /** Decides whether to accept an authenticated peer. Called for both inbound and outbound connections. */
   readonly admit: Admit;
   /**
@@ -80,8 +76,8 @@ export interface TcpTransportOptions {
    */
   readonly onMet: (peer: PeerIdentity) => void;
   /**
-   * Called when an authenticated peer rejects this node, or with `peer_unauthorized` when authentication
-   * fails. It is called repeatedly while the rejection persists.
+   * Called when an authenticated peer rejects this node, with `peer_unauthorized` when authentication
+   * fails, and with `peer_version` when the peer is too old. It is called repeatedly while the rejection persists.
    */
   readonly onRefused: (peer: NodeId, code: HandshakeRefusalCode, text: string) => void;
   /** Called when another process runs as this member, and this one must stop (duplicates.ts). */
@@ -139,6 +135,8 @@ export class TcpTransport implements Transport {
    * The code with which each peer last rejected this node. It is cleared when the peer accepts a connection.
    */
   readonly #refusals = new Map<NodeId, HandshakeRefusalCode>();
+  /** The time of the latest handshake with each peer that failed with `peer_version`. */
+  readonly #tooOldAtMs = new Map<NodeId, number>();
   readonly #closing = new Set<Promise<void>>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
   #unreachable: (peer: NodeId, hasHungUp: boolean) => void = () => undefined;
@@ -241,10 +239,13 @@ export class TcpTransport implements Transport {
 
   peers(): readonly PeerView[] {
     const aliveSinceMs = this.#nowMs() - this.#timings.silenceMs;
+    // A peer that is too old is dialed again after at most `refusedMaxMs`.
+    const dialedSinceMs = aliveSinceMs - this.#timings.refusedMaxMs;
     return [...this.#peers].map(([id, { addresses, links, upAtMs }]) => ({
       id,
       addresses,
       isAlive: (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) > aliveSinceMs,
+      isTooOld: (this.#tooOldAtMs.get(id) ?? Number.NEGATIVE_INFINITY) > dialedSinceMs,
       link: {
         isUp: this.#isUp(id, links),
         isControlUp: this.#isUp(id, links, ["control"]),
@@ -292,12 +293,12 @@ export class TcpTransport implements Transport {
     const { id, secret, acceptedSecrets, advertise, identity, processId } = this.#options;
     return {
       ...identity(),
-      ...(processId && { processId }),
+      processId,
       id,
       address: advertise ?? this.#address ?? "",
       secret,
       acceptedSecrets,
-      hasTls: this.#options.hasTls ?? secret.length > 0,
+      hasTls: secret.length > 0,
     };
   }
 
@@ -325,7 +326,7 @@ export class TcpTransport implements Transport {
     const shared = {
       peer: id,
       addresses: () => peer.addresses,
-      admit: (met: PeerIdentity) =>
+      admit: (met: ProcessIdentity) =>
         admit(met) ?? (this.#listener.rivalOf(met) === null ? null : "member_exists"),
       ticker,
       random,
@@ -337,6 +338,7 @@ export class TcpTransport implements Transport {
       onHeard: () => this.#heardMs.set(id, this.#nowMs()),
       onMet: (met: PeerIdentity) => {
         this.#refusals.delete(id);
+        this.#tooOldAtMs.delete(id);
         onMet(met);
       },
       onProbed: (result: ProbeResult) => this.#options.onProbed?.(result),
@@ -365,6 +367,7 @@ export class TcpTransport implements Transport {
   #forget(id: NodeId): void {
     this.#heardMs.delete(id);
     this.#refusals.delete(id);
+    this.#tooOldAtMs.delete(id);
     this.#listener.closePeer(id);
   }
 
@@ -376,6 +379,7 @@ export class TcpTransport implements Transport {
   #refused(peer: NodeId, lane: Lane, { code, text, other }: Refusal): void {
     const isNews = this.#refusals.get(peer) !== code;
     this.#refusals.set(peer, code);
+    if (code === "peer_version") this.#tooOldAtMs.set(peer, this.#nowMs());
     if (isNews || lane === "control") this.#options.onRefused(peer, code, text);
     if (other === undefined) return;
     const isAccepted = [...this.#peers.values()].some(({ links }) => links.get("control")?.isUp);

@@ -59,6 +59,11 @@ export interface PeerView {
    * longer.
    */
   readonly isAlive: boolean;
+  /**
+   * Whether the peer is running, but is refused because of its release. It then does not count as alive. A
+   * transport without connections omits it.
+   */
+  readonly isTooOld?: boolean;
   /** The state of the connections to the peer. A transport without connections omits it. */
   readonly link?: {
     /** Whether each side has dialed the other. If a firewall blocks one direction, the peer is still alive. */

@@ -72,7 +72,7 @@ export interface NodeStatus {
 
 /** The status that `GET /cluster` shows. */
 export interface ClusterStatus extends NodeStatus {
-  readonly clusterId?: string;
+  readonly clusterId: string;
 }
 
 /** The disk status that a node includes in the response to GET /readyz. */

@@ -1,5 +1,9 @@
 /** TCP transports for tests. They listen on free ports of 127.0.0.1, and record all their events. */
-import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
+import {
+  type HandshakeRefusalCode,
+  newProcessId,
+  type PeerIdentity,
+} from "../../cluster/transport/handshake.js";
 import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
@@ -33,6 +37,7 @@ export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): 
   };
   const transport = new TcpTransport({
     id,
+    processId: newProcessId(Date.now()),
     host: "127.0.0.1",
     port: 0,
     advertise: null,

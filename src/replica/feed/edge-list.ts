@@ -78,7 +78,7 @@ export class EdgeList {
 
   /**
    * Asks the Raft member `peer` which edge servers are connected to it, and caches the response. Resolves
-   * with an empty list on any error, for example if its release has no edge servers.
+   * with an empty list on any error.
    */
   async #ask(peer: string): Promise<readonly EdgeView[]> {
     const { calls, clock, beatMs } = this.#options;

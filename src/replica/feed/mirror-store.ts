@@ -139,7 +139,7 @@ export class MirrorStore {
       messagesMax: finite(query.messagesMax),
       bytesMax: finite(query.bytesMax),
       // `isBacklog` marks a read of what a session missed while offline. Such a session gets no QoS 0
-      // messages, so the Raft member may leave them out. Release 1.0.0 ignores the flag.
+      // messages, so the Raft member may leave them out.
       ...(query.isBacklog && { isBacklog: true }),
     });
     const messages = decodeFeedPage(bytes, this.#resolve);

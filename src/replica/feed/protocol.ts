@@ -64,9 +64,9 @@ export interface Hello {
   readonly facts: EdgeFacts;
   /**
    * When the edge server sent this message, on its monotonic clock. It is used for clock synchronization (see
-   * `ClockReport.notBeforeMs`). Release 1.0.0 does not send it.
+   * `ClockReport.notBeforeMs`).
    */
-  readonly sentMs?: number;
+  readonly sentMs: number;
 }
 
 /**
@@ -82,9 +82,9 @@ export interface MemberStatus {
   readonly isPaused: boolean;
   /**
    * Whether the node that sends this status has recently failed to reach the cluster, and may be cut off (see
-   * `ContactWatch.isInDoubt`). Older releases do not send this field.
+   * `ContactWatch.isInDoubt`).
    */
-  readonly isInDoubt?: boolean;
+  readonly isInDoubt: boolean;
   /**
    * Which commands are rejected for lack of disk space: none, those that add data ("growth"), or all except
    * those that free space ("all").
@@ -95,11 +95,8 @@ export interface MemberStatus {
    * take.
    */
   readonly spareBytes: number;
-  /**
-   * The Raft member's free disk space, from which the edge server computes users' disk quotas. Older
-   * releases, up to cluster version 7, do not send it.
-   */
-  readonly diskRoom?: DiskFreeSpace | undefined;
+  /** The Raft member's free disk space, from which the edge server computes users' disk quotas. */
+  readonly diskRoom: DiskFreeSpace | undefined;
   /** The member's heartbeat interval, which the edge adopts. */
   readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];
@@ -107,13 +104,10 @@ export interface MemberStatus {
    * The MQTT address of another running node to redirect clients to, or `null`. See `NodeBroker.otherNode`.
    */
   readonly otherNode: string | null;
-  /** The members to which this one has no connection. Releases before 1.2 do not send it. */
-  readonly unreachableMembers?: readonly string[];
-  /**
-   * The current time on the cluster's replicated clock, by which the edge server sets its own. Older
-   * releases, up to cluster version 6, do not send it.
-   */
-  readonly clock?: ClockReport | null;
+  /** The members to which this one has no connection. */
+  readonly unreachableMembers: readonly string[];
+  /** The current time on the cluster's replicated clock, by which the edge server sets its own. */
+  readonly clock: ClockReport | null;
 }
 
 export type Notice =
@@ -125,10 +119,7 @@ export type Notice =
   | { readonly kind: "status"; readonly status: MemberStatus }
   /** Sent by a member when Raft did not accept the edge's proposal, so that the edge retries. */
   | { readonly kind: "propose-again" }
-  /**
-   * Lists the topics of the next `floors` frame whose latest removals cost sessions only QoS 0 messages.
-   * Releases up to 1.1.0 neither send nor use it.
-   */
+  /** Lists the topics of the next `floors` frame whose latest removals cost sessions only QoS 0 messages. */
   | { readonly kind: "backlog-floors"; readonly floors: readonly BacklogFloor[] }
   | { readonly kind: "state-begins" }
   | { readonly kind: "state-ends" };

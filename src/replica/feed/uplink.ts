@@ -183,7 +183,7 @@ export class Uplink {
     return this.#ask(method, params, timeoutMs, true);
   }
 
-  /** The same as `ask`, but without retries. It is for calls that a member of an older release rejects. */
+  /** The same as `ask`, but without retries. It is for calls that only save time. */
   askOnce(method: string, params: CallParams): Promise<LinkResponse> {
     return this.#ask(method, params, this.#options.limits.timeoutMs, false);
   }
@@ -376,7 +376,7 @@ export class Uplink {
       sentMs: clock.monotonicMs(),
     });
     if (status === null || isWorker) return;
-    const { isInDoubt = false, cluster } = status;
+    const { isInDoubt, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
     // Decide how many heartbeats this edge server waits before it leaves an unhealthy Raft member. Leave at

@@ -15,8 +15,22 @@ const SECRET = Buffer.from("a secret of the cluster");
 const MAC_BYTES = 32;
 const NONCE = Buffer.alloc(32, 7);
 
-const ACCEPTOR: HandshakeSelf = { id: "1", clusterId: "c", tag: "t1", address: "a:1", secret: SECRET };
-const DIALER: HandshakeSelf = { id: "2", clusterId: "c", tag: "t2", address: "b:2", secret: SECRET };
+const ACCEPTOR: HandshakeSelf = {
+  id: "1",
+  clusterId: "c",
+  tag: "t1",
+  processId: "p1",
+  address: "a:1",
+  secret: SECRET,
+};
+const DIALER: HandshakeSelf = {
+  id: "2",
+  clusterId: "c",
+  tag: "t2",
+  processId: "p2",
+  address: "b:2",
+  secret: SECRET,
+};
 
 /** An independent implementation of the handshake's MAC. */
 function macOf(role: string, hello: Uint8Array, challenge: Uint8Array): Buffer {

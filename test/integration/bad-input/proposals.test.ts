@@ -45,7 +45,14 @@ async function enter(
   const peer = node.node.peer ?? "";
   const socket = connect({ host: "127.0.0.1", port: Number(peer.slice(peer.lastIndexOf(":") + 1)) });
   sockets.push(socket);
-  const self = { id: "2", clusterId, tag: "tag", address: "127.0.0.1:2", secret: new Uint8Array(0) };
+  const self = {
+    id: "2",
+    clusterId,
+    tag: "tag",
+    processId: "p",
+    address: "127.0.0.1:2",
+    secret: new Uint8Array(0),
+  };
   const handshake = new DialerHandshake(self, "1", "entries");
   const decoder = new FrameDecoder(1_000_000);
   let met = "";

@@ -35,10 +35,9 @@ it("every member and edge lists the edges, and can find, inspect and disconnect 
     const since = expect.closeTo(Date.now(), -6);
     const facts = { name, member: "2", clients: 2, lag: 0, version: version(), mqtt, http, since };
     expect(cluster["edges"]).toContainEqual(facts);
-    expect(edgeTable(cluster)).toMatch(/^\nedge +member +clients +lag +version +mqtt +http +since\n/);
-    expect(edgeTable(cluster)).toMatch(
-      new RegExp(`\n${name} +2 +2 +0 +\\S+ +${mqtt} +${http} +\\d{4}-\\S+Z\n`),
-    );
+    const table = edgeTable(cluster as Parameters<typeof edgeTable>[0]);
+    expect(table).toMatch(/^\nedge +member +clients +lag +version +mqtt +http +since\n/);
+    expect(table).toMatch(new RegExp(`\n${name} +2 +2 +0 +\\S+ +${mqtt} +${http} +\\d{4}-\\S+Z\n`));
   });
   for (const asked of [second, third, near]) {
     await lamp.publishAsync("lamp/state", "on", { qos: 1 });

@@ -94,7 +94,7 @@ it.each([
   });
   onTestFinished(() => link.close("the test ends"));
   link.tell({
-    ...{ kind: "hello", name: "edge-other", streamTag: "", index: 0, term: 0 },
+    ...{ kind: "hello", name: "edge-other", streamTag: "", index: 0, term: 0, sentMs: 0 },
     ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION, ...release },
     facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
   });

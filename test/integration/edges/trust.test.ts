@@ -74,7 +74,7 @@ describe("without a cluster secret", () => {
       });
       onTestFinished(() => link.close("the test ends"));
       link.tell({
-        ...{ kind: "hello", name: "edge-curious", streamTag: "", index: 0, term: 0 },
+        ...{ kind: "hello", name: "edge-curious", streamTag: "", index: 0, term: 0, sentMs: 0 },
         ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION },
         facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
       });

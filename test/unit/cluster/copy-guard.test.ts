@@ -1,6 +1,5 @@
 /** Tests that no committed entry is lost when members of an in-memory Raft group restart from older copies of their logs. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ClusterError } from "../../../cluster/base/errors.js";
 import { command, leads, type Member, MemoryGroup } from "../../support/memory-group.js";
 import type { MemoryLogImage } from "../../support/memory-log.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
@@ -64,10 +63,6 @@ async function expectWaiting(copy: Member, others: readonly Member[], missing: r
   expect([copy, ...others].filter(leads)).toEqual([]);
   expect(copy.node.isAbstaining).toBe(true);
   expect(copy.node.copyGuard.awaitedVoters?.toSorted()).toEqual(missing.map(({ id }) => id).sort());
-}
-
-function runOlderRelease({ node }: Member) {
-  node.calls.handle("raft-position", () => Promise.reject(new ClusterError("call_failed", "unknown call")));
 }
 
 test("a member restarted from a copy of its log does not vote until a stopped voter returns", async () => {
@@ -158,12 +153,10 @@ test("a member restarted from a copy also waits to hear from voters that were ad
 });
 
 test.each([
-  ["its flag is set", true, false],
-  ["nothing marks it as a copy", false, false],
-  ["its peers run an older release", true, true],
-])("a member that has lost entries which it had acknowledged stops if %s", async (_, isCopy, isOlder) => {
-  const [a, b, c] = await found(3);
-  if (isOlder) for (const member of [a, c]) runOlderRelease(member);
+  ["its flag is set", true],
+  ["nothing marks it as a copy", false],
+])("a member that has lost entries which it had acknowledged stops if %s", async (_, isCopy) => {
+  const [a, b] = await found(3);
   const old = copyOf(b);
   await write(a, "forgotten");
   const copy = await restart(b, old, isCopy);
@@ -173,19 +166,14 @@ test.each([
 });
 
 test.each([
-  ["this release", true, false],
-  ["this release, and the revert left no trace", false, false],
-  ["an older release", true, true],
-])(
-  "in a group of two, a member reverted to an old log catches up from a peer that runs %s",
-  async (_, isCopy, isOlder) => {
-    const [a, b] = await found(2);
-    if (isOlder) runOlderRelease(a);
-    const old = copyOf(b);
-    await write(a, "kept");
-    await expectRecovered([a, await restart(b, old, isCopy)], "kept");
-  },
-);
+  ["its flag is set", true],
+  ["the revert left no trace", false],
+])("in a group of two, a member reverted to an old log catches up if %s", async (_, isCopy) => {
+  const [a, b] = await found(2);
+  const old = copyOf(b);
+  await write(a, "kept");
+  await expectRecovered([a, await restart(b, old, isCopy)], "kept");
+});
 
 test("a sole voter on a copied log becomes the leader at once", async () => {
   const [a] = await found(1);

@@ -21,6 +21,7 @@ const HELLO: Hello = {
   index: 1,
   term: 1,
   facts: FACTS,
+  sentMs: 0,
 };
 const TICK = encodeEnvelope(envelopeOf({ kind: "tick" }));
 

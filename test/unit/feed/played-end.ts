@@ -29,6 +29,10 @@ export const STATUS: MemberStatus = {
   beatMs: LIMITS.beatMs,
   memories: [],
   otherNode: null,
+  isInDoubt: false,
+  diskRoom: undefined,
+  unreachableMembers: [],
+  clock: null,
 };
 
 /** A frame whose checksum is wrong. */

@@ -221,10 +221,10 @@ describe("an edge", () => {
     expect(await outcome).toMatchObject({ code: "not_ready" });
   });
 
-  it("does not repeat a single request that an older member rejects", async () => {
+  it("does not repeat a single request that the member rejects", async () => {
     const edge = await fed();
     const outcome = edge.uplink.askOnce("series-index", {}).catch((error: unknown) => error);
-    await edge.respond({}, { code: "call_failed", text: "this release knows no call series-index" });
+    await edge.respond({}, { code: "call_failed", text: "the summary is unreadable" });
     expect(await outcome).toMatchObject({ code: "not_ready" });
     await edge.pass(LIMITS.beatMs);
     expect(edge.requests).toHaveLength(1);

@@ -17,15 +17,11 @@ interface Process extends TestPeer {
 
 let startedMs = 0;
 
-/** Starts a process that is younger than all earlier ones. One of an older release has no process id. */
-async function start(
-  id: string,
-  other: Partial<TcpTransportOptions> = {},
-  isOlderRelease = false,
-): Promise<Process> {
+/** Starts a process that is younger than all earlier ones. */
+async function start(id: string, other: Partial<TcpTransportOptions> = {}): Promise<Process> {
   const stops: string[] = [];
   const own = { processId: newProcessId(++startedMs), onDuplicate: (text: string) => void stops.push(text) };
-  const peer = makePeer(id, { ...(isOlderRelease ? {} : own), ...other });
+  const peer = makePeer(id, { ...own, ...other });
   onTestFinished(() => peer.transport.stop());
   await peer.transport.start();
   return { ...peer, stops };
@@ -43,19 +39,16 @@ async function accepted(peer: Process, process: Process, address = addressOf(pro
     .toBeGreaterThanOrEqual(3);
 }
 
-it.each([false, true])(
-  "a process stops before it dials any peer if the member answers at its former address (older release: %s)",
-  async (isOlderRelease) => {
-    const [peer, original, copy] = [await start("1"), await start("2", {}, isOlderRelease), await start("2")];
-    dial(copy, { 1: peer, 2: original });
-    const both = `running at ${addressOf(original)}, so this process at ${addressOf(copy)} stops`;
-    await expect.poll(() => copy.stops, WAIT).toEqual([expect.stringContaining(both)]);
-    expect(peer.met).toEqual([]);
-    expect(original.transport.duplicates()).toEqual([
-      { id: "2", address: addressOf(original), newcomer: addressOf(copy) },
-    ]);
-  },
-);
+it("a process stops before it dials any peer if the member answers at its former address", async () => {
+  const [peer, original, copy] = [await start("1"), await start("2"), await start("2")];
+  dial(copy, { 1: peer, 2: original });
+  const both = `running at ${addressOf(original)}, so this process at ${addressOf(copy)} stops`;
+  await expect.poll(() => copy.stops, WAIT).toEqual([expect.stringContaining(both)]);
+  expect(peer.met).toEqual([]);
+  expect(original.transport.duplicates()).toEqual([
+    { id: "2", address: addressOf(original), newcomer: addressOf(copy) },
+  ]);
+});
 
 it.each(["nobody", "another member", "itself under another name", "a silent host"])(
   "a process goes on if its former address belongs to %s",
@@ -74,21 +67,18 @@ it.each(["nobody", "another member", "itself under another name", "a silent host
   },
 );
 
-it.each([false, true])(
-  "a peer refuses a second process and keeps the first one's connections (older releases: %s)",
-  async (isOlderRelease) => {
-    const peer = await start("1");
-    const [original, copy] = [await start("2", {}, isOlderRelease), await start("2", {}, isOlderRelease)];
-    dial(original, { 1: peer });
-    await accepted(peer, original);
-    dial(copy, { 1: peer });
-    const text = expect.stringContaining(`at ${addressOf(original)}, and a duplicate at ${addressOf(copy)}`);
-    await expect.poll(() => copy.refused, WAIT).toContainEqual({ peer: "1", code: "member_exists", text });
-    expect(peer.warnings).toContainEqual(text);
-    expect(peer.met.map(({ address }) => address)).not.toContain(addressOf(copy));
-    expect([copy.stops.length > 0, original.stops, original.hungUp]).toEqual([!isOlderRelease, [], []]);
-  },
-);
+it("a peer refuses a second process and keeps the first one's connections", async () => {
+  const peer = await start("1");
+  const [original, copy] = [await start("2"), await start("2")];
+  dial(original, { 1: peer });
+  await accepted(peer, original);
+  dial(copy, { 1: peer });
+  const text = expect.stringContaining(`at ${addressOf(original)}, and a duplicate at ${addressOf(copy)}`);
+  await expect.poll(() => copy.refused, WAIT).toContainEqual({ peer: "1", code: "member_exists", text });
+  expect(peer.warnings).toContainEqual(text);
+  expect(peer.met.map(({ address }) => address)).not.toContain(addressOf(copy));
+  expect([copy.stops.length > 0, original.stops, original.hungUp]).toEqual([true, [], []]);
+});
 
 it("the younger process stops if two peers have accepted different ones", async () => {
   const [one, three, older, younger] = [

@@ -14,7 +14,15 @@ import {
 const SECRET = new TextEncoder().encode("a secret");
 
 function node(id: string, other: Partial<HandshakeSelf> = {}): HandshakeSelf {
-  return { id, clusterId: "c", tag: `tag-${id}`, address: `127.0.0.1:${id}`, secret: SECRET, ...other };
+  return {
+    id,
+    clusterId: "c",
+    tag: `tag-${id}`,
+    address: `127.0.0.1:${id}`,
+    processId: `process-${id}`,
+    secret: SECRET,
+    ...other,
+  };
 }
 
 interface Outcome {
@@ -40,6 +48,7 @@ function shake(
     clusterId: acceptor.clusterId,
     tag: acceptor.tag,
     address: acceptor.address,
+    processId: acceptor.processId,
   });
   const { verdict, decision } = accepting.verify(Buffer.from(answer.proof), admit);
   return { told: dialing.verdict(Buffer.from(verdict)), decision };
@@ -66,7 +75,7 @@ describe("a handshake", () => {
     const outcome = shake(node("1", { secret }), node("2", { secret }));
     expect(outcome?.told).toBeNull();
     expect(outcome?.decision).toEqual({
-      peer: { id: "1", clusterId: "c", tag: "tag-1", address: "127.0.0.1:1" },
+      peer: { id: "1", clusterId: "c", tag: "tag-1", address: "127.0.0.1:1", processId: "process-1" },
       lane: "entries",
       refusal: null,
     });

@@ -63,6 +63,7 @@ function challengeFor(socket: Socket, hello: WireFrame, secret: Uint8Array): Buf
   const self = {
     id: "2",
     clusterId: "c",
+    processId: "p",
     tag: "tag-2",
     address: "127.0.0.1:2",
     secret,

@@ -16,7 +16,7 @@ const STEPS = [
 ];
 
 function node(id: string, step: (typeof STEPS)[number]): HandshakeSelf {
-  return { id, clusterId: "c", tag: id, address: `127.0.0.1:${id}`, ...step };
+  return { id, clusterId: "c", tag: id, processId: id, address: `127.0.0.1:${id}`, ...step };
 }
 
 function outcome(dialer: HandshakeSelf, acceptor: HandshakeSelf): string {

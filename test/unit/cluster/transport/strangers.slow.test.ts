@@ -19,6 +19,7 @@ const SELF: HandshakeSelf = {
   id: "3",
   clusterId: "c",
   tag: "tag-3",
+  processId: "process-3",
   address: "127.0.0.1:3",
   secret: new TextEncoder().encode("a secret"),
 };

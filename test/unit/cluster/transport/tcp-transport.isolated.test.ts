@@ -73,9 +73,10 @@ describe("two nodes over TCP", () => {
     const [one, two] = [makePeer("1"), makePeer("2", { advertise: "two.example:7" })];
     await pairOf(one, two);
     await until(() => one.met.length === 6 && two.met.length === 6);
-    const isTwo = { id: "2", clusterId: "c", tag: "tag-2", address: "two.example:7" };
-    expect(one.met.every((peer) => JSON.stringify(peer) === JSON.stringify(isTwo))).toBe(true);
-    expect(two.met[0]).toEqual({ id: "1", clusterId: "c", tag: "tag-1", address: addressOf(one) });
+    const processId = expect.stringMatching(/^\d{15}-/);
+    const isTwo = { id: "2", clusterId: "c", tag: "tag-2", address: "two.example:7", processId };
+    expect(one.met).toEqual(Array(6).fill(isTwo));
+    expect(two.met[0]).toEqual({ id: "1", clusterId: "c", tag: "tag-1", address: addressOf(one), processId });
     expect([...one.refused, ...two.refused, ...one.warnings, ...two.warnings]).toEqual([]);
   });
 

@@ -54,17 +54,6 @@ it("with TLS between peers, a relay can read neither the payloads nor the handsh
   expect(seen()).not.toMatch(new RegExp(`${PAYLOAD}|clusterId`));
 });
 
-it.each([["1"], ["2"]])(
-  "when node %s runs a release without TLS, the peers fall back to plain text",
-  async (older) => {
-    const [one, two] = ["1", "2"].map((id) => makePeer(id, { hasTls: id !== older }));
-    const pair = await through(wire, one, two);
-    await until(() => pair.two.received.length > 0);
-    expect(pair.seen()).toContain(PAYLOAD);
-    expect(pair.one.warnings.some((it) => it.includes("not encrypted"))).toBe(older === "2");
-  },
-);
-
 it.each([
   ["TLS", dialTls],
   ["plain", (far: Socket) => far],
