@@ -62,12 +62,12 @@ export interface NodeFacts {
  */
 export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly disk: DiskNotice | null;
-  /** The number of corrupt files on the member. Older releases omit this field. */
-  readonly damagedFiles?: number;
-  /** Whether a write to the member's log is overdue. Older releases omit this field. */
-  readonly isDiskHung?: boolean;
-  /** Whether the member's writes are stuck. Older releases omit this field. */
-  readonly cannotCommit?: boolean;
+  /** The number of corrupt files on the member. */
+  readonly damagedFiles: number;
+  /** Whether a write to the member's log is overdue. */
+  readonly isDiskHung: boolean;
+  /** Whether the member's writes are stuck. */
+  readonly cannotCommit: boolean;
 }
 
 /**
@@ -215,8 +215,8 @@ const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTION
  */
 export interface ForwardedRequest extends Pick<HttpContext, "listensBeyondLoopback"> {
   readonly hasOrigin: boolean;
-  /** Whether the web page has the edge node's own origin. Edge nodes of release 1.0.0 omit this field. */
-  readonly isOwnPage?: boolean;
+  /** Whether the web page has the edge node's own origin. */
+  readonly isOwnPage: boolean;
 }
 
 export const FORWARDED_REQUESTS = new WeakMap<IncomingMessage, ForwardedRequest>();
@@ -236,7 +236,7 @@ export function isFromPage(request: IncomingMessage): boolean {
 /** Returns whether the request comes from a web page with the node's own origin, such as the dashboard. */
 export function isFromOwnPage(request: IncomingMessage): boolean {
   const forwarded = FORWARDED_REQUESTS.get(request);
-  if (forwarded !== undefined) return forwarded.isOwnPage === true;
+  if (forwarded !== undefined) return forwarded.isOwnPage;
   // Browsers send `Sec-Fetch-Site` only over TLS and to loopback. It is right even if a proxy changed `Host`.
   const { origin, host, "sec-fetch-site": site } = request.headers;
   if (site !== undefined) return site === "same-origin";

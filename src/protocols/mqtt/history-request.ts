@@ -106,7 +106,7 @@ export class SubscribeHistoryRequest {
 
   /**
    * The properties to send in SUBACK. `jangada-applied` tells the client that its history request was
-   * understood, because a node on an older release ignores the request silently.
+   * understood.
    */
   get details(): SubackDetails {
     return {

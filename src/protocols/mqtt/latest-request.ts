@@ -68,7 +68,7 @@ export class SubscribeLatestRequest {
     this.#refusal ??= detail;
   }
 
-  /** The properties to send in SUBACK. A node on an older release sends no `jangada-applied`. */
+  /** The properties to send in SUBACK. */
   get details(): SubackDetails {
     return {
       reasonString: this.#refusal,

@@ -52,8 +52,7 @@ export class SubscribePublisherRequest {
   }
 
   /**
-   * Adds this request's outcome to the SUBACK properties of the packet's other requests, if it has any. A
-   * node on an older release does not list `publisher`, and would pass on a client's imitation.
+   * Adds this request's outcome to the SUBACK properties of the packet's other requests, if it has any.
    */
   addTo({ reasonString, userProperty }: SubackDetails = {}): SubackDetails {
     const applied = [userProperty?.[1] ?? "none", this.#isApplied ? "publisher" : "none"];

@@ -105,7 +105,7 @@ export interface PostponedRemoval {
 
 export interface PostponedRemovals {
   readonly members: readonly (PostponedRemoval & { readonly node: string })[];
-  /** The members that did not respond because they are down or run an older release. */
+  /** The members that did not respond because they are down or busy. */
   readonly unanswered: readonly string[];
 }
 

@@ -32,7 +32,7 @@ export interface ErasureProgress {
    * waiting for, and is `null` once it is done.
    */
   readonly members: readonly { readonly node: string; readonly pending: string | null }[];
-  /** The members that did not respond because they are down or run an older release. */
+  /** The members that did not respond because they are down or busy. */
   readonly unanswered: readonly string[];
 }
 

@@ -44,8 +44,8 @@ const COMPARISON_PERIOD_MS = 30_000;
 const REMEDY =
   "Give all members the same retention settings, or set a rule with `jangada retention set`, which applies on all of them.";
 const RECORDING_REMEDY = "Give all members the same setting, and restart those that you change.";
-/** What members compare. Releases up to 1.1.0 do not send `recordPublishers`. */
-const comparedShape = retentionSettingsShape.extend({ recordPublishers: z.boolean().optional() });
+/** What members compare. */
+const comparedShape = retentionSettingsShape.extend({ recordPublishers: z.boolean() });
 
 const SIZE_KEYS = ["retentionBytes", "sessionBacklogBytes"] as const;
 /** The defaults up to release 1.3.0, whose join tickets do not tell them from explicit settings. */
@@ -170,7 +170,7 @@ export class MemberSettings implements MemberService {
     }
     throw new FatalError(
       "join_failed",
-      "no member has sent its retention settings: start this node again when a member newer than 1.0.0 is reachable",
+      "no member has sent its retention settings: start this node again when another member is reachable",
     );
   }
 

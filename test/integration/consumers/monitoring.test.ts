@@ -60,17 +60,16 @@ it("the overview gives a cause and a remedy for each consumer problem", async ()
   ]);
 });
 
-it("the overview lists unhealthy consumers first, and an older report without consumers still parses", async () => {
-  const { consumers, ...older } = await overview();
-  expect(consumers?.map(({ name }) => name)).toEqual(["down", "gone", "failing", "slow", "idle"]);
-  expect(consumerTable(consumers?.slice(2, 4)).split("\n")).toEqual([
+it("the overview lists unhealthy consumers first", async () => {
+  const { consumers } = await overview();
+  expect(consumers.map(({ name }) => name)).toEqual(["down", "gone", "failing", "slow", "idle"]);
+  expect(consumerTable(consumers.slice(2, 4)).split("\n")).toEqual([
     " lag  open  dead   state  consumer",
     "   0     0     2  active  failing",
     "1499     3     0  active  slow",
     "",
     "",
   ]);
-  expect(consumerTable(shapes.overview.parse(older).consumers)).toBe("");
 });
 
 it("the metrics have each consumer's lag, counts and state", async () => {

@@ -2,15 +2,12 @@ import { expect, test } from "vitest";
 import type { NodeLinks } from "../../../src/replica/peers/node-query.js";
 import { UnreadAtMember } from "../../../src/services/overview/statistics/unread-at-member.js";
 
-test.each([
-  ["omits the QoS 0 messages of an offline session", "", [2, 10]],
-  ["still gets counts from a member of 1.0.0", "unread-offline", [10, 10]],
-])("an edge %s", async (_, unsupported, expected) => {
+test("an edge omits the QoS 0 messages of an offline session", async () => {
   const handlers = new Map();
   const links: NodeLinks = {
     self: () => "edge",
     nodes: () => [],
-    serve: (name, handler) => name !== unsupported && handlers.set(name, handler),
+    serve: (name, handler) => handlers.set(name, handler),
     ask: async (_node, name, question) => handlers.get(name)(question),
   };
   const counter = new UnreadAtMember(
@@ -26,5 +23,5 @@ test.each([
   await counter.count([{ cursors, isOffline: true }, { cursors }], (_, { messages }) =>
     counts.push(messages),
   );
-  expect(counts).toEqual(expected);
+  expect(counts).toEqual([2, 10]);
 });

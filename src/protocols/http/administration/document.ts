@@ -134,7 +134,6 @@ export function documentOf(rules: AccessRules, withHashes: boolean): AccessDocum
   return {
     users,
     grants: grantRows(rules.grants()),
-    // Omit an empty list, because 1.2.0 and earlier releases reject a document with this key.
     ...(deny.length > 0 && { deny }),
     limits: limitsRows(rules),
     issuers: issuerRows(rules),

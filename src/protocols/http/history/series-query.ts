@@ -103,11 +103,7 @@ export const seriesQuery = {
 
 export interface SeriesRequestOptions extends CounterOptions {
   readonly kind: SeriesKind;
-  /**
-   * Whether the time series request uses a parameter that older releases silently ignore. If so, the response
-   * gets a `kind` field. Older releases never send that field, so it shows the client that the parameter was
-   * understood.
-   */
+  /** Whether the response gets a `kind` field. Clients of release 1.3.0 require it for some parameters. */
   readonly isNew: boolean;
   readonly hasSum: boolean;
   readonly holdMs: number;

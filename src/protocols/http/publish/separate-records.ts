@@ -1,8 +1,6 @@
 /**
  * Serves `POST /topics/:topic/records?separate=true`. Each line becomes the command that a single publish
  * would, with the same idempotency digest, so either form can retry the other.
- *
- * A line nests its record in `message`. A 1.0.0 node therefore rejects it, instead of ignoring its key.
  */
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";

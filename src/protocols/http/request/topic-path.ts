@@ -218,9 +218,6 @@ export function withIdInPath(url: string): string {
  * Repairs a URL whose topic name a proxy has altered, for example by decoding `%2F`. It uses the intact name
  * in `?topic=`, so `/topics/a/b/messages?topic=a/b` gets the path `/topics/a%2Fb/messages`. The URL is left
  * unchanged if the two names differ in a way that no proxy would cause.
- *
- * Clients send the name twice because only the query survives such proxies, but older nodes read only the
- * path.
  */
 function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");

@@ -91,7 +91,6 @@ export const clusterRoutes: readonly Route[] = [
         .object({
           clusterId: z
             .string()
-            .optional()
             .describe("The same on all members. A cluster that is restored or recovered gets a new id."),
           nodeId: z.string(),
           leaderId: z.string(),

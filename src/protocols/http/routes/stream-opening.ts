@@ -92,8 +92,8 @@ const APPLIED = /(?<=[?&])(?:last|since|presence|until|latest|publisher|watch)(?
 
 /**
  * Adds the `Jangada-Applied` response header, which lists those of the query parameters `last`, `since`,
- * `presence`, `until`, `latest`, `publisher` and `watch` that the request used. Older releases silently ignore them,
- * so the header tells the client that they took effect.
+ * `presence`, `until`, `latest`, `publisher` and `watch` that the request used. Clients of release 1.3.0
+ * require it.
  */
 function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
   const names = url?.match(APPLIED);

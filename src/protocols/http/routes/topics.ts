@@ -229,7 +229,7 @@ export const topicRoutes: readonly Route[] = [
           ),
           unanswered: z
             .array(z.string())
-            .describe("The members that did not respond, because they are down or run an older release."),
+            .describe("The members that did not respond, because they are down or busy."),
         })
         .meta({ id: "Erasure" }),
     },

@@ -114,7 +114,7 @@ const cleanSessionsSchema = z
       .describe("The nodes and edges that did not respond, and whose clean sessions are missing."),
   })
   .describe(
-    "The connected MQTT clients without a persistent session that are subscribed to the topic now. Their acknowledgements are not recorded. Present on the first page of a trace without `client`. Omitted by older releases.",
+    "The connected MQTT clients without a persistent session that are subscribed to the topic now. Their acknowledgements are not recorded. Present on the first page of a trace without `client`.",
   );
 
 const traceSchema = z

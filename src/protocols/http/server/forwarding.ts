@@ -39,10 +39,9 @@ interface ForwardedClient extends ForwardedRequest {
   readonly address: string | undefined;
   /**
    * The time at which the edge node forwarded the request, by the cluster's shared clock. The receiving
-   * member drops a write that was delayed too long, because it could undo a newer change. Older edge nodes
-   * (cluster version 6) omit this field.
+   * member drops a write that was delayed too long, because it could undo a newer change.
    */
-  readonly passedAtMs?: number;
+  readonly passedAtMs: number;
 }
 
 /**
@@ -171,7 +170,7 @@ export function forwardedRequestServer(
     if (client === null) return void request.socket.destroy();
     // Drop a write request that took too long to get here from the edge node that forwarded it. Its client
     // may have made a newer change meanwhile, which this one would undo.
-    const waitedMs = broker.nowMs() - (client.passedAtMs ?? Number.POSITIVE_INFINITY);
+    const waitedMs = broker.nowMs() - client.passedAtMs;
     if (waitedMs > limits.submitTimeoutMs && !isReading(request.method)) return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
     guard.useIdentity(request, trusted.has(request.socket) ? client.login : OPEN_IDENTITY);

@@ -32,7 +32,7 @@ const clientRow = z.object({
     .number()
     .optional()
     .describe(
-      "The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by older releases.",
+      "The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by release 1.3.0.",
     ),
 });
 
@@ -68,17 +68,18 @@ const point = z.object({
   diskP99Ms: latency,
 });
 
-const build = z
-  .object({
-    version: z.string(),
-    behaviour: z.number().describe("The highest cluster version that this build supports."),
-  })
+const build = z.object({
+  version: z.string(),
+  behaviour: z.number().describe("The highest cluster version that this build supports."),
+});
+
+const reportedBuild = build
   .optional()
-  .describe("The node's software version. Omitted if the node did not respond or runs a release before 1.0.");
+  .describe("The node's software version. Omitted if the node did not respond.");
 
 const nodeReport = z.object({
   build,
-  /** The URL on which the process listens for HTTP. Releases up to 1.3 omit it. */
+  /** The URL on which the process listens for HTTP. Release 1.3.0 omits it. */
   url: z.string().optional(),
   now: point,
   problems: z.array(problem),
@@ -137,15 +138,14 @@ const ruleRow = z.object({
 const overview = z.object({
   nodeId: z.string(),
   at: z.number(),
-  behaviour: z.number().optional().describe("The current cluster version. Omitted by releases before 1.0."),
+  behaviour: z.number().describe("The current cluster version."),
   problems: z.array(problem).describe("The current problems, most severe first."),
-  tolerance: toleranceSchema.optional(),
+  tolerance: toleranceSchema,
   lastBackupAt: z
     .number()
     .nullable()
-    .optional()
     .describe(
-      "When the last good backup was completed, in milliseconds since 1970, or null if none is known. Omitted by older releases.",
+      "When the last good backup was completed, in milliseconds since 1970, or null if none is known.",
     ),
   now: point,
   history: z.object({ stepMs: z.number(), points: z.array(point) }),
@@ -154,7 +154,7 @@ const overview = z.object({
       id: z.string(),
       role: z.string(),
       alive: z.boolean(),
-      build,
+      build: reportedBuild,
       url: z
         .string()
         .optional()
@@ -172,33 +172,30 @@ const overview = z.object({
     .array(
       z.object({
         id: z.string(),
-        build,
+        build: reportedBuild,
         now: point.nullable().describe("The edge's current statistics, or null if it did not respond."),
       }),
     )
-    .optional()
-    .describe("The cluster's edges, identified by name. Omitted by older releases."),
+    .describe("The cluster's edges, identified by name."),
   publishers: z.array(clientRow),
   subscribers: z.array(clientRow),
   slow: z.array(clientRow),
   slowed: z
     .array(clientRow)
     .optional()
-    .describe("The publishers that send more than their share of a busy node. Omitted by older releases."),
+    .describe("The publishers that send more than their share of a busy node. Omitted by release 1.3.0."),
   shares: z
     .array(z.object({ name: z.string(), ...lag.shape }))
     .describe("The shared subscriptions with the highest lag."),
   consumers: z
     .array(consumerRow)
-    .optional()
     .describe(
-      "The consumers that most need attention: those that are inactive or have dead letters first, then by lag. Omitted by older releases.",
+      "The consumers that most need attention: those that are inactive or have dead letters first, then by lag.",
     ),
   retention: z
     .array(ruleRow)
-    .optional()
     .describe(
-      "The retention rules whose filters the caller may read, starting with those that have problems. Omitted by older releases.",
+      "The retention rules whose filters the caller may read, starting with those that have problems.",
     ),
   topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
 });

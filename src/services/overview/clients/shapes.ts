@@ -172,8 +172,7 @@ const nodeClient = z.object({
   subscriptionCount: z.number(),
   /** The client's recorded events, newest first. */
   events: z.array(event),
-  /** Omitted by older releases. */
-  oversized: z.array(oversized).optional(),
+  oversized: z.array(oversized),
 });
 
 export const questions = {
@@ -196,7 +195,7 @@ const asked = {
   unanswered: z
     .array(z.string())
     .describe(
-      "The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients.",
+      "The nodes and edges that did not respond because they, or one of their workers, are down or timed out. Only session data is available for their clients.",
     ),
 };
 
@@ -209,10 +208,7 @@ export const clientList = z.object({
         .describe(
           "The event that explains why the client is not connected, or its latest rejection since it connected.",
         ),
-      sharedId: z
-        .boolean()
-        .optional()
-        .describe("Whether several devices are using this client id. Omitted by older releases."),
+      sharedId: z.boolean().describe("Whether several devices are using this client id."),
     }),
   ),
   more: z.boolean().describe("Whether more than `limit` clients match."),
@@ -312,7 +308,7 @@ export const clientReport = z.object({
       remedy: z.string().describe("How to make the history durable. Empty if it is."),
     })
     .optional()
-    .describe("Present for an MQTT client. Omitted by older releases."),
+    .describe("Present for an MQTT client."),
   ...asked,
 });
 

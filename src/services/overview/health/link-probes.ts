@@ -13,7 +13,7 @@ const PADDING = " ".repeat(1_600);
 
 /**
  * Returns a function that sends one round of probes. It ignores the responses, because the transport counts the
- * lost connections. An older release responds with an error, which serves equally well.
+ * lost connections.
  */
 export function linkProber(links: NodeLinks): () => void {
   links.serve(QUERY, async () => null);

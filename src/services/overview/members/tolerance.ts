@@ -15,7 +15,7 @@ export const toleranceSchema = z
   .meta({
     id: "Tolerance",
     description:
-      "The cluster's fault tolerance, which older releases omit. It counts only voters that can store a write and are connected to each other.",
+      "The cluster's fault tolerance. It counts only voters that can store a write and are connected to each other.",
   });
 
 export type Tolerance = z.infer<typeof toleranceSchema>;

@@ -11,10 +11,7 @@ const kind = {
   question: z.array(z.array(z.tuple([z.string(), z.number()]))),
   answer: z.array(z.object({ messages: z.number(), isExact: z.boolean(), inflow: z.number() })),
 };
-/**
- * The query for offline sessions, whose count omits QoS 0 messages. It has its own name, because a member of
- * release 1.0.0 would reject an additional field.
- */
+/** The query for offline sessions, whose count omits QoS 0 messages. */
 const offlineKind = { ...kind, name: "unread-offline" };
 
 type Question = z.infer<typeof kind.question>;
@@ -77,9 +74,7 @@ export class UnreadAtMember {
       if (length > FILTER_LENGTHS_MAX) break;
       question.push([...cursors]);
     }
-    let response = isOffline ? await this.#offlineQuery.at(MY_MEMBER, question) : null;
-    // A member of release 1.0.0 supports only the general query, for offline sessions too.
-    response ??= await this.#query.at(MY_MEMBER, question);
+    const response = await (isOffline ? this.#offlineQuery : this.#query).at(MY_MEMBER, question);
     return readers.map((reader, at) => [reader, response?.[at] ?? UNKNOWN]);
   }
 }
