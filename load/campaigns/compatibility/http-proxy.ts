@@ -18,8 +18,6 @@ export type Action = "forward" | "bad-gateway" | "reset" | "lose-response";
 
 export interface HttpProxy {
   readonly address: Address;
-  /** The `Authorization` header of each write that the node has accepted. */
-  readonly writers: readonly string[];
 }
 
 /**
@@ -31,7 +29,6 @@ export async function startProxy(
   to: Address,
   decide: () => Action | Promise<Action>,
 ): Promise<HttpProxy> {
-  const writers: string[] = [];
   const serve = async (incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> => {
     const { method, url: path, headers } = incoming;
     const body = await buffer(incoming);
@@ -41,7 +38,6 @@ export async function startProxy(
     const upstream = request({ ...to, method, path, headers }).on("error", () => outgoing.destroy());
     const [response] = (await once(upstream.end(body), "response")) as [IncomingMessage];
     const status = response.statusCode ?? 502;
-    if (method === "POST" && status < 300) writers.push(headers.authorization ?? "");
     if (action === "forward") return void response.pipe(outgoing.writeHead(status, response.headers));
     response.destroy();
     outgoing.destroy();
@@ -51,5 +47,5 @@ export async function startProxy(
   );
   await once(server.listen(0, "127.0.0.1"), "listening");
   stage.defer(() => server.close().closeAllConnections());
-  return { address: { host: "127.0.0.1", port: (server.address() as AddressInfo).port }, writers };
+  return { address: { host: "127.0.0.1", port: (server.address() as AddressInfo).port } };
 }

@@ -1,12 +1,12 @@
 /**
- * `npm run campaign compatibility -- [--only PROGRAMS] [--releases BUILDS] [--candidate BUILD]` runs short user
- * programs on each release and on this build. It exits with 1 if this build does worse than any release, or
+ * `npm run campaign compatibility -- [--only PROGRAMS] [--release BUILD] [--candidate BUILD]` runs short user
+ * programs on the last release and on this build. It exits with 1 if this build does worse than that release, or
  * misses a required value.
  */
 
 import { Options } from "../../lib/options.js";
 import { repositoryRoot } from "../../lib/paths.js";
-import { builtCheckout, RELEASES } from "../../lib/releases.js";
+import { builtCheckout, LAST_RELEASE } from "../../lib/releases.js";
 import { runMain, setDeadline } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
 import { messageOf } from "../harness/campaign.js";
@@ -41,52 +41,40 @@ const PROGRAM_MS_MAX = 600_000;
 
 interface Row extends Verdict {
   readonly label: string;
-  /** The value that each release counted, followed by the value of the build under test. */
+  /** The value that the release counted, followed by the value of the build under test. */
   readonly values: readonly number[];
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["only", "releases", "candidate"]);
+  const given = new Options(["only", "release", "candidate"]);
   const names = given
     .words("only", [...Object.keys(GROUPS), ...Object.keys(PROGRAMS)])
     .flatMap((name) => Object.keys(GROUPS[name] ?? { [name]: true }));
-  const releases: Build[] = [];
-  for (const source of given.text("releases", [...RELEASES.keys()].join()).split(","))
-    releases.push(await loadBuild(await builtCheckout(source)));
+  const release = await loadBuild(await builtCheckout(given.text("release", LAST_RELEASE)));
   const candidate = await loadBuild(await builtCheckout(given.text("candidate", repositoryRoot())));
   const rows: Row[] = [];
   for (const [name, program] of Object.entries(PROGRAMS)) {
     if (!names.includes(name)) continue;
     console.log(name);
     const deadline = setDeadline(PROGRAM_MS_MAX, name);
-    rows.push(...(await compare(name, program, candidate, releases)));
+    rows.push(...(await compare(name, program, candidate, release)));
     clearTimeout(deadline);
   }
-  print(rows, releases);
+  print(rows, release);
   return rows.every(({ passes }) => passes) ? 0 : 1;
 }
 
-/** Runs a program on all builds at once, so that a busy machine slows them down equally. */
-async function compare(
-  name: string,
-  program: Program,
-  candidate: Build,
-  releases: readonly Build[],
-): Promise<Row[]> {
-  const [counts, ...oldCounts] = await Promise.all([
+/** Runs a program on both builds at once, so that a busy machine slows them down equally. */
+async function compare(name: string, program: Program, candidate: Build, release: Build): Promise<Row[]> {
+  const [counts, oldCounts] = await Promise.all([
     run(program, candidate, "the candidate"),
-    ...releases.map((release) => run(program, release, release.version)),
+    run(program, release, release.version),
   ]);
-  if (counts.length === 0) {
-    const values = [...releases, candidate].map(() => Number.NaN);
-    return [{ label: name, values, passes: false, text: "FAILED" }];
-  }
+  if (counts.length === 0)
+    return [{ label: name, values: [Number.NaN, Number.NaN], passes: false, text: "FAILED" }];
   return counts.map((count, index) => {
-    const old = releases.map(
-      ({ version }, at) => [version, oldCounts[at]?.[index]?.value ?? Number.NaN] as const,
-    );
-    const values = [...old.map(([, value]) => value), count.value];
-    return { label: `${name}: ${count.name}`, values, ...judge(count, new Map(old)) };
+    const released = oldCounts[index]?.value ?? Number.NaN;
+    return { label: `${name}: ${count.name}`, values: [released, count.value], ...judge(count, released) };
   });
 }
 
@@ -103,10 +91,10 @@ async function run(program: Program, build: Build, buildName: string): Promise<r
   }
 }
 
-function print(rows: readonly Row[], releases: readonly Build[]): void {
+function print(rows: readonly Row[], release: Build): void {
   const table = renderText({
     title: "compatibility",
-    columns: ["program: count", ...releases.map(({ version }) => version), "candidate", "verdict"],
+    columns: ["program: count", release.version, "candidate", "verdict"],
     rows: rows.map(({ label, values, text }) => [label, ...values.map(formatNumber), text]),
     notes: rows.flatMap(({ label, reason }) => (reason === undefined ? [] : [`\n${label}\n  ${reason}`])),
   });

@@ -53,10 +53,7 @@ async function qos0Uploads(stage: Stage): Promise<Count[]> {
       await client.publish("thermometer", "21");
     }
   }
-  const reason =
-    "Above its buffer limit, here 32 MiB, a node closes connections so that it cannot run out of memory.";
-  const allowances = { tolerance: 0.15, deliberate: { release: "1.0.0", reason } };
-  return [good("stored, of 50", await storedSoon(client, "pictures", CLIENTS), allowances)];
+  return [good("stored, of 50", await storedSoon(client, "pictures", CLIENTS), { tolerance: 0.15 })];
 }
 
 /** Pages replay a camera's pictures, and are too busy to read at first. They resume as an `EventSource` does. */
@@ -110,8 +107,8 @@ async function historyDuringUploads(stage: Stage): Promise<Count[]> {
 }
 
 /**
- * Starts a node that sizes itself for a container of 256 MiB, of which `ballastMib` are already in use. Release 1.0.0
- * has no `--memory` flag, and a real cgroup would need root.
+ * Starts a node that sizes itself for a container of 256 MiB, of which `ballastMib` are already in use. A real
+ * cgroup would need root.
  */
 function smallNode(stage: Stage, ballastMib = 0): Promise<Server> {
   const setup = `process.constrainedMemory=()=>2**28;globalThis.ballast=Buffer.alloc(${ballastMib}*2**20,1)`;

@@ -73,11 +73,9 @@ async function joiningMember(stage: Stage): Promise<Count[]> {
     const { retentionInForce } = await stage.client(http).topics.get("readings");
     return Number(retentionInForce?.ageMs) / 3_600_000;
   };
-  const reason =
-    "A member inherits the retention that it does not set. With the defaults, it deleted longer histories.";
   return [
     good("hours of retention if set to 24", await hoursKept("2", "--retention-age", "24h")),
-    good("hours of retention if not set", await hoursKept("3"), { deliberate: { release: "1.0.0", reason } }),
+    good("hours of retention if not set", await hoursKept("3")),
   ];
 }
 
@@ -157,13 +155,11 @@ async function crashWithoutSync(stage: Stage): Promise<Count[]> {
   let resumed = 0;
   for await (const message of client.history("mail", { after: id }))
     if (message.text() === "second") resumed += 1;
-  const reason =
-    "After a power cut, which looks like a kill, an old receipt could acknowledge another job. The job runs again.";
   return [
     good("retries that get the old id, of 1", Number(retry.id === id)),
     good("updates of the old version, of 1", updated),
     good("read after the old id, of 1", resumed),
-    good("old jobs acknowledged, of 1", acknowledged, { deliberate: { release: "1.0.0", reason } }),
+    good("old jobs acknowledged, of 1", acknowledged),
   ];
 }
 

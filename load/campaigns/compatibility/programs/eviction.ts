@@ -90,7 +90,7 @@ async function zipfTopics(stage: Stage): Promise<Count[]> {
   const client = stage.client(http);
   await untilFits(client, "fleet/", 272 * 64);
   return [
-    // The same build writes from 2.0 to 2.7 bytes in different runs. Release 1.1.0 writes over 6.
+    // The same build writes from 2.0 to 2.7 bytes in different runs.
     bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), { tolerance: 0.5 }),
     good("messages kept", await stored(client, "fleet/"), ROUGHLY),
   ];

@@ -50,12 +50,10 @@ function alarmAfterReadings(stage: Stage): Promise<Count[]> {
 
 /** A device uploads 200 readings, and its link breaks once, after about three seconds. */
 function interruptedUpload(stage: Stage): Promise<Count[]> {
-  const reason =
-    "MQTT.js resends without the DUP flag, so a resend at QoS 1 cannot be told from a new, identical message. " +
-    "The node stores both, because a loss is worse than a duplicate.";
   // A reading whose acknowledgement was under way when the link broke is stored twice, as QoS 1 allows.
   const few = { required: 220, tolerance: 0.05 };
-  const many = { required: 400, tolerance: 0.05, deliberate: { release: ["1.0.0", "1.1.0"], reason } };
+  // MQTT.js resends without the DUP flag, so the node cannot tell a resend at QoS 1 from a new, identical message.
+  const many = { required: 400, tolerance: 0.05 };
   const variants: Record<string, readonly [Uploader, Batch["qos"], Partial<Count>]> = {
     "MQTT.js": [withMqttJs, 1, many],
     "MQTT.js at QoS 2": [withMqttJs, 2, { required: 200 }],

@@ -35,15 +35,10 @@ async function changeOfUser(stage: Stage, fault: Action): Promise<Count[]> {
   const call = succeeded([client.publish(ROOM, "from Ana", { timeoutMs: 30_000 })]);
   if (!(await waitUntil(() => attempts >= 2, TIMEOUT_MS))) throw new Error("the publish was not retried");
   token = bia;
-  // Releases before 1.2.0 have no such method.
-  client.reauthenticate?.();
+  client.reauthenticate();
   const resolved = await call;
   const copies = await stored(admin, ROOM);
-  // Releases before 1.2.0 record no publishers, so the tokens of the accepted requests stand in for them.
-  const asBia =
-    "reauthenticate" in stage.build.Client.prototype
-      ? await publishedBy(admin, "bia")
-      : proxy.writers.filter((header) => header.endsWith(bia)).length;
+  const asBia = await publishedBy(admin, "bia");
   return [
     bad("stored as Bia's", asBia, { required: 0 }),
     bad("duplicates", Math.max(0, copies - 1), { required: 0 }),
