@@ -6,12 +6,6 @@ echo '{}' > "$settings" || exit 1
 [ -e /run/pods/maintenance ] && echo "maintenance is true: the node starts when it is false"
 while [ -e /run/pods/maintenance ]; do sleep 1; done
 
-# The image may be release 1.0.0, which rejects the settings that were added later.
-help=$(node /app/dist/jangada.js serve --help)
-supports() { case $help in *"$1"*) ;; *) return 1 ;; esac; }
-supports auto-replace || AUTO_REPLACE=false
-supports max-cluster-version || MAX_CLUSTER_VERSION=
-
 ordinal=${POD_NAME##*-}
 first_id=$((ordinal + 1))
 join_as=$(cat "/run/pods/pod-$ordinal" 2> /dev/null)

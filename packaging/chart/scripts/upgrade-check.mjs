@@ -21,6 +21,8 @@ const TIMEOUT_MS = 10_000;
 /** A problem must last for this many attempts, because a pod's status lags behind its node. */
 const ATTEMPTS = 5;
 const PAUSE_MS = 2_000;
+/** The cluster version of release 1.3.0. */
+const ROLLING_VERSION_MIN = 11;
 
 const see = (heading) => `See "${heading}" in docs/operations/kubernetes.md`;
 const namesOf = (members) => members.map(({ name }) => name).join(", ");
@@ -54,16 +56,17 @@ async function kubernetes(path, method = "GET") {
 }
 
 /**
- * Posts an empty object to a member, with a proof of the cluster secret. Like a probe, it does not verify the
+ * Asks a member about the cluster, with a proof of the cluster secret. Like a probe, it does not verify the
  * member's certificate, which does not name the pod's address.
  */
-async function callMember({ pod }, path) {
+async function askMember({ pod }) {
   if (!existsSync(SECRET_FILE))
     throw new Error(`the Secret ${TARGET.secret} is missing, or has no key named secret`);
   const secret = Buffer.from(readFileSync(SECRET_FILE, "latin1").replace(/\r?\n$/, ""), "latin1");
   const proof = createHmac("sha256", secret).update("jangada join 1\n{}").digest("base64url");
   const headers = { "content-type": "application/json", "jangada-join-proof": proof };
   const { name, containerPort: port } = containerOf(pod).ports.find((one) => one.name.startsWith("http"));
+  const path = "/cluster/check";
   const options = { host: pod.status.podIP, port, method: "POST", path, headers, rejectUnauthorized: false };
   const response = await send(name === "https" ? https : http, options, "{}");
   if (response.status >= 500) throw new Error(`${pod.metadata.name} is not ready: ${response.body}`);
@@ -89,18 +92,13 @@ async function listPods() {
   return (await kubernetes(`/api/v1/namespaces/${TARGET.namespace}/pods?${query}`)).items;
 }
 
-/**
- * Returns the cluster's versions, number of voters and fault tolerance. Release 1.1.0 does not report the
- * tolerance, and 1.0.0 reports nothing, so this prefers the response of a newer member.
- */
+/** Returns the cluster's versions, number of voters and fault tolerance, or nothing if no member accepts the secret. */
 async function clusterOf(members) {
-  let cluster = {};
   for (const member of members.filter((one) => one.isReady)) {
-    const { status, body } = await callMember(member, "/cluster/check");
-    if (status === 200) cluster = JSON.parse(body);
-    if (cluster.tolerance !== undefined) break;
+    const { status, body } = await askMember(member);
+    if (status === 200) return JSON.parse(body);
   }
-  return cluster;
+  return {};
 }
 
 /** A node exits when it is removed from the cluster, so exactly the pods that stay must be ready. */
@@ -142,11 +140,16 @@ async function checkQuorum(members) {
 
 async function checkVersion(members) {
   if (members.every(({ pod, isReady }) => !isReady || containerOf(pod).image === TARGET.image)) return;
-  const { behaviour = 0, nextBehaviour = 0 } = await clusterOf(members);
+  const { behaviour, nextBehaviour } = await clusterOf(members);
   const version = execFileSync("sh", ["-c", "node /app/dist/jangada.js --version 2>&1"], {
     encoding: "utf8",
   });
   const supported = Number(/behaviour (\d+)/.exec(version)?.[1]);
+  // The first updated pod would never become ready, because it serves no clients below that version.
+  if (behaviour < ROLLING_VERSION_MIN && supported > ROLLING_VERSION_MIN)
+    throw new Error(
+      `the cluster is at version ${behaviour}, and a rolling upgrade to ${TARGET.image} needs ${ROLLING_VERSION_MIN}. First upgrade to 1.3.0, without maxClusterVersion`,
+    );
   if (behaviour > supported)
     throw new Error(
       `the cluster is at version ${behaviour}, and ${TARGET.image} supports only ${supported}, so it cannot read the volumes. ${see("Rolling back")}`,
@@ -159,17 +162,11 @@ async function checkVersion(members) {
     );
 }
 
-async function acceptsSecret(member) {
-  if ((await callMember(member, "/cluster/check")).status === 200) return true;
-  // Release 1.0.0 lacks that route, but verifies the proof of a join request before it rejects the empty body.
-  return (await callMember(member, "/cluster/members")).status === 400;
-}
-
 /** Old and new pods run side by side during an update, so each must accept the secret that the other uses. */
 async function checkSecret(members, pods) {
   const remedy = see("Rotating the cluster secret");
   for (const member of members)
-    if (member.isReady && !(await acceptsSecret(member)))
+    if (member.isReady && (await askMember(member)).status !== 200)
       throw new Error(`${member.name} does not accept the cluster secret in ${TARGET.secret}. ${remedy}`);
   const secretOf = (pod, volume) => pod.spec.volumes.find(({ name }) => name === volume)?.secret.secretName;
   const ready = pods.filter(isReady);

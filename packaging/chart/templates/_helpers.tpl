@@ -1,6 +1,6 @@
 {{/*
-`helm upgrade --reuse-values` takes the defaults of the previous chart. So the templates must work without any of the
-values that were added after 1.0.0.
+`helm upgrade --reuse-values` keeps the defaults of the chart that was first installed, through any number of upgrades.
+So the templates must work without any of the values that were added after 1.0.0.
 */}}
 
 {{/* A StatefulSet's name may have 52 characters, because its pods get a label with that name and a hash. */}}

@@ -55,7 +55,7 @@ beforeAll(async () => {
 });
 afterAll(() => removeDirectory(folder));
 
-/** Returns the package of an earlier release, such as 1.0.0. */
+/** Returns the package of an earlier release, such as 1.3.0. */
 async function releasedDeb(release: string): Promise<string> {
   if (env["RELEASED_DEBS"]) return join(env["RELEASED_DEBS"], `jangada_${release}_amd64.deb`);
   const checkout = join(folder, release);
@@ -436,7 +436,7 @@ describe("a machine that runs a release without a .deb, installed as its manual 
   it("keeps serving while the package is installed and purged", async () => {
     const pid = await property("MainPID");
     await install();
-    await type("grep ^jangada: /etc/passwd && apt purge --yes jangada && test -e /etc/jangada.yaml");
+    await type("apt purge --yes jangada && test -e /etc/jangada.yaml");
     expect(await property("MainPID")).toBe(pid);
     await type("systemctl restart jangada");
     await ready();
@@ -444,9 +444,9 @@ describe("a machine that runs a release without a .deb, installed as its manual 
   });
 
   it("switches to the package with the printed commands, and keeps its settings, messages, retained values and sessions", async () => {
-    const commands = printedCommands(await install());
-    expect(commands).toEqual(section("reference/upgrades-before-1.0", "From a service in /opt/jangada"));
-    await typeAll(commands);
+    // While the unit runs, its dynamic user has the name of the package's account.
+    await type("systemctl stop jangada");
+    await typeAll(printedCommands(await install()));
     await ready();
     expect(await type(`readlink /proc/${await property("MainPID")}/exe`)).toBe(
       "/usr/lib/jangada/node/bin/node",
@@ -461,39 +461,17 @@ describe("a machine that runs a release without a .deb, installed as its manual 
   });
 });
 
-describe("a machine with the .deb of 1.0.0", () => {
-  useMachine(systemdTree);
-
-  it("is upgraded and rolled back as the manual says, with its data", async () => {
-    await type("mv jangada_*.deb new.deb");
-    cpSync(await releasedDeb("1.0.0"), join(machine.root, "root/old.deb"));
-    await type("dpkg --install old.deb && jangada pub a before");
-    const commands = section("reference/older-releases", "With the .deb").map((command) =>
-      command.replace(`jangada_${version}_amd64`, "new").replace("jangada_1.0.0_amd64", "old"),
-    );
-    const rollback = commands.findIndex((command) => command.includes("new.deb")) + 1;
-    await typeAll(commands.slice(0, rollback));
-    expect(await type("systemctl is-enabled jangada-backup.timer || true")).toBe("disabled");
-    await type("jangada pub a during && systemctl start jangada-backup");
-    await typeAll(commands.slice(rollback));
-    await ready();
-    expect(await type("jangada --version 2>&1")).toContain("behaviour 8");
-    expect(await history("a")).toMatch(/before.*during/s);
-    await type(`jangada restore ${BACKUPS}/*.backup --data-dir restored`);
-  });
-});
-
-describe("a machine with the .deb of 1.1.0", () => {
+describe("a machine with the .deb of 1.3.0", () => {
   useMachine(systemdTree);
 
   it("is upgraded and rolled back with max-cluster-version, with its data", async () => {
     await type("mv jangada_*.deb new.deb");
-    cpSync(await releasedDeb("1.1.0"), join(machine.root, "root/old.deb"));
-    await type("echo 'max-cluster-version: 9' > setting");
+    cpSync(await releasedDeb("1.3.0"), join(machine.root, "root/old.deb"));
+    await type("echo 'max-cluster-version: 11' > setting");
     await type("dpkg --install old.deb && cat setting >> /etc/jangada.yaml && jangada pub a before");
     await type("dpkg --install new.deb && jangada pub a during");
     await type("dpkg --install old.deb");
-    expect(await type("jangada --version 2>&1")).toContain("1.1.0");
+    expect(await type("jangada --version 2>&1")).toContain("1.3.0");
     expect(await history("a")).toMatch(/before.*during/s);
   });
 

@@ -25,25 +25,25 @@ const [FIRST_VALUES, TLS_VALUES, MONITOR_VALUES, CLAIM, BACKUP_VALUES] = [
 ].map(([, text]) => parse(text!));
 const [UPGRADE = ""] = commandsOf(PAGE, "Upgrading and uninstalling");
 const [INSTALL = "", SHOW_PASSWORD = "", ADD_DEVICE = "", GRANT = ""] = commandsOf(PAGE, "Installing");
-const COMMIT_OF_1_0_0 = "33484220";
-const OLD_IMAGE = { repository: "released", tag: "1.0.0" };
+const COMMIT_OF_1_3_0 = "4dd58367";
+const OLD_IMAGE = { repository: "released", tag: "1.3.0" };
 const KITCHEN = "/topics/house%2Fkitchen/messages";
 const PUBLISH = "pub house/kitchen 'the first reading'";
 const HISTORY = "history house/kitchen --json";
 
 const directory = temporaryDirectory("chart");
 const api = new ControlPlane(directory);
-const oldCheckout = process.env["CHECKOUT_OF_1_0_0"] ?? join(directory, "1.0.0");
+const oldCheckout = process.env["CHECKOUT_OF_1_3_0"] ?? join(directory, "1.3.0");
 const images = {
   [`${FIRST_VALUES.image.repository}:${JSON.parse(readText("package.json")).version}`]: repositoryRoot(),
-  "released:1.0.0": oldCheckout,
+  "released:1.3.0": oldCheckout,
 };
 
 const withoutWait = (command: string): string => command.replace(" --wait", "");
 
 async function buildOldRelease(): Promise<void> {
-  if (process.env["CHECKOUT_OF_1_0_0"]) return;
-  const script = `mkdir "$0" && git archive ${COMMIT_OF_1_0_0} | tar -x -C "$0" && ln -s "$PWD/node_modules" "$0" && cd "$0" && npm run build`;
+  if (process.env["CHECKOUT_OF_1_3_0"]) return;
+  const script = `mkdir "$0" && git archive ${COMMIT_OF_1_3_0} | tar -x -C "$0" && ln -s "$PWD/node_modules" "$0" && cd "$0" && npm run build`;
   await run("sh", ["-c", script, oldCheckout], {}, 600_000);
 }
 
@@ -228,7 +228,7 @@ describe.concurrent("three members", () => {
   });
 });
 
-describe.concurrent("a release of 1.0.0", () => {
+describe.concurrent("a release of 1.3.0", () => {
   const release = useRelease("upgraded");
   const [upgradeWithLimit = "", rollBack = ""] = commandsOf(PAGE, "Rolling back");
 
@@ -247,7 +247,7 @@ describe.concurrent("a release of 1.0.0", () => {
 
   step("is rolled back while maxClusterVersion is set", async () => {
     await release.type(rollBack);
-    expect(await release.jangada(0, "--version 2>&1")).toContain("behaviour 8");
+    expect(await release.jangada(0, "--version 2>&1")).toContain("behaviour 11");
     expect(await release.jangada(0, HISTORY)).toContain("the first reading");
   });
 
@@ -258,7 +258,7 @@ describe.concurrent("a release of 1.0.0", () => {
 
   step("refuses a rollback right after an upgrade without maxClusterVersion", async () => {
     await release.type(UPGRADE);
-    await expectRefusedRollback(release, 4, "released:1.0.0 supports only 8");
+    await expectRefusedRollback(release, 4, "released:1.3.0 supports only 11");
   });
 });
 

@@ -88,9 +88,9 @@ async function check(pods: readonly Pod[], options: Options = {}): Promise<strin
   });
 }
 
-/** Starts a mock member that reports how many failures the cluster tolerates. Without a number, it acts like release 1.1.0. */
-function mockMember(failures?: number): Promise<number> {
-  const tolerance = failures === undefined ? undefined : { failures, needed: [], summary: "The summary." };
+/** Starts a mock member that reports how many failures the cluster tolerates. */
+function mockMember(failures: number): Promise<number> {
+  const tolerance = { failures, needed: [], summary: "The summary." };
   return listen(createHttpServer((_request, response) => response.end(JSON.stringify({ tolerance }))));
 }
 
@@ -111,8 +111,6 @@ describe("a rolling restart", () => {
     ["three members that have not yet noticed a stopping pod", "doo", 1, POD_0_DOWN],
     ["five members, of which one is down", "doooo", 1, ALLOWED],
     ["five members, with one down and another fault", "doooo", 0, NOT_TOLERATED],
-    ["three healthy members of release 1.1.0", "ooo", undefined, ALLOWED],
-    ["three members of release 1.1.0, whose broken one comes last", "doo", undefined, `${POD_0_DOWN} See`],
   ])(
     "of %s (pod states %s, %s failures tolerated) gets the upgrade check's verdict: %s",
     async (_title, states, failures, expected) => {
@@ -121,11 +119,6 @@ describe("a rolling restart", () => {
       expect(await check(pods)).toContain(expected);
     },
   );
-
-  it("is refused if an updated member reports that no failure is tolerated, and the older members report nothing", async () => {
-    const [old, updated] = [{ port: await mockMember() }, { port: await mockMember(0), isOutdated: false }];
-    expect(await check([old, old, updated])).toContain(NOT_TOLERATED);
-  });
 
   it("is not checked when pauseUpdates is set, because no pod restarts", async () => {
     const pod = { port: await mockMember(0) };
