@@ -6,7 +6,6 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { bundledPackages } from "./bundled.js";
 import { filesIn, hashOf, ROOT, writeText } from "./files.js";
-import { flatten } from "./flatten.js";
 import { licencesOf } from "./licences.js";
 import { lockUntilExit } from "./lock.js";
 import { isBuilt, publish, removeExpired } from "./publish.js";
@@ -57,8 +56,6 @@ async function build(sources) {
   await run(TSC, "-p", "clients/js", "--outDir", join(stage, "client"));
   await run(TSC, "--noCheck", "-p", "src/embed", "--outDir", join(stage, "types"));
   await run(join(stage, "clients", "assemble.js"));
-  flatten(join(stage, "client"));
-  flatten(join(stage, "pages", "assets", "js", "src"));
   await bundleFollowStream(stage);
   await bundleHost(stage);
   const program = join(stage, "bundle");

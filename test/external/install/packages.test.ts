@@ -136,9 +136,10 @@ describe("the release script", () => {
   });
 });
 
-it("the client's package has the files of the flat dist/client", async () => {
+it("the client's package has the files of dist/client", async () => {
   const packed = await sh(checkout, `tar -tzf '${client}' package/dist`);
-  const built = [...readdirSync(join(checkout, "dist", "client")), "LICENSE", "sbom.cdx.json"];
+  const entries = readdirSync(join(checkout, "dist", "client"), { recursive: true, encoding: "utf8" });
+  const built = [...entries.filter((name) => /\.[jt]s$/.test(name)), "LICENSE", "sbom.cdx.json"];
   expect(packed.split("\n").sort()).toEqual(built.map((name) => `package/dist/${name}`).sort());
 });
 
