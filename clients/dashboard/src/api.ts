@@ -13,20 +13,11 @@ export const jangada = new Jangada(HOME);
 export type Rates = Api.Client["rates"];
 export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
 export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
-export type RatedTopic = WithOptional<Api.Topic, "retentionInForce">;
-
-/**
- * Makes the given response fields optional. A load balancer may route a request to a node of an older
- * release, which omits them.
- */
-type WithOptional<Result, Field extends keyof Result> = Omit<Result, Field> & Partial<Pick<Result, Field>>;
-
-export type Member = WithOptional<Api.Member, "workers">;
+export type RatedTopic = Api.Topic;
+export type Member = Api.Member;
 export type Edge = Api.Edge;
 export type CatchUp = NonNullable<Api.Member["catchUp"]>;
-export type Cluster = WithOptional<Omit<Api.Cluster, "members">, "edges"> & {
-  readonly members: readonly Member[];
-};
+export type Cluster = Api.Cluster;
 
 /**
  * The cluster's status. `knowsAll` is whether it includes each member's replication progress, which only the
@@ -69,15 +60,6 @@ export async function request(
 
 export async function read<Result>(path: string, signal?: AbortSignal): Promise<Result> {
   return (await request("GET", path, undefined, signal)).json();
-}
-
-/**
- * A `catch` handler that returns `null` if a feature is unavailable because this node or another member runs
- * an older release. Rethrows any other error.
- */
-export function nullIfUnsupported(error: unknown): null {
-  if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
-  throw error;
 }
 
 export const node = {

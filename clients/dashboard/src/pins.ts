@@ -85,8 +85,7 @@ const OPTIONS = /#\?([\w%&=+.*-]*)$/;
  * Encodes a chart as `topic#field#?options`, omitting the parts that have default values. A topic cannot
  * contain `#`, so the first `#` ends it.
  *
- * The unit of a chart with a factor is stored as `scaledUnit`. Dashboards up to 1.2.0 ignore the factor, and
- * would otherwise label watt-hours as kWh.
+ * The unit of a chart with a factor is stored as `scaledUnit`, because it is not the unit of the readings.
  */
 export function pinOf(topic: string, field: string, settings: Partial<ChartSpec> = {}): string {
   const {

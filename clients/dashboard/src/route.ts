@@ -29,17 +29,6 @@ export const TITLES: Readonly<Record<View, string>> = {
   access: "Access",
 };
 
-/** Maps the view names of earlier releases to the current views, so that old bookmarks still work. */
-const FORMER_VIEWS = {
-  messages: "topics",
-  connections: "clients",
-  sessions: "clients",
-  overview: "cluster",
-  node: "cluster",
-} as const satisfies Record<string, View>;
-type FormerView = keyof typeof FORMER_VIEWS;
-const isFormer = (name: string): name is FormerView => Object.hasOwn(FORMER_VIEWS, name);
-
 export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "revocations", "why"] as const;
 export type AccessPart = (typeof ACCESS_PARTS)[number];
 
@@ -100,9 +89,8 @@ export function routeOf(hash: string): Route {
   const given = new URLSearchParams(query);
   const text = (name: string): string => given.get(name) ?? "";
   return {
-    view: isFormer(path) ? FORMER_VIEWS[path] : (VIEWS.find((name) => name === path) ?? "topics"),
-    // Old `#/messages` links without a topic showed all topics, so default them to the filter `#`.
-    topic: text("topic") || (path === "messages" ? "#" : ""),
+    view: VIEWS.find((name) => name === path) ?? "topics",
+    topic: text("topic"),
     from: text("from"),
     field: text("field"),
     kind: text("kind"),
@@ -156,7 +144,7 @@ const FIELDS = [
  * Returns the URL fragment that links to a view. To change one field of the current route, call
  * `hashOf(route.view, { ...route, topic })`.
  */
-export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {
+export function hashOf(view: View, open: Partial<Omit<Route, "view">> = {}): string {
   const query = new URLSearchParams();
   for (const field of FIELDS) {
     const value = open[field];
@@ -164,5 +152,5 @@ export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view"
   }
   for (const field of open.also ?? []) query.append("also", field);
   for (const pin of open.pins ?? []) query.append("pin", pin);
-  return `#/${isFormer(view) ? FORMER_VIEWS[view] : view}${query.size === 0 ? "" : `?${query}`}`;
+  return `#/${view}${query.size === 0 ? "" : `?${query}`}`;
 }

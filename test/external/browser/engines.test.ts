@@ -225,7 +225,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     const chat = await browser.open(`${home}/chat#${engine}`);
     await chat.type("Who are you?", "bia");
     await chat.click("Come in");
-    const dashboard = await browser.open(`${home}/#/messages?topic=chat%2F${engine}%2Fsaid`);
+    const dashboard = await browser.open(`${home}/#/topics?topic=chat%2F${engine}%2Fsaid`);
     await expect.poll(() => dashboard.text(".state"), BACK).toContain("live");
     await chat.type("Say", "oi, praça");
     await chat.click("Send");
@@ -241,7 +241,7 @@ describe.each(ENGINES)("in %s", (engine) => {
   it("a login cookie authenticates the dashboard, the chat and an EventSource until the logout", async () => {
     const topic = `chat/${engine}/said`;
     const { user, password } = await admin.addUser(engine, `chat/${engine}/#`);
-    const dashboard = await browser.open(`${closed.url}/#/messages?topic=${topic}`);
+    const dashboard = await browser.open(`${closed.url}/#/topics?topic=${topic}`);
     await dashboard.type("User", user);
     await dashboard.type("Password", password);
     await dashboard.click("Log in");

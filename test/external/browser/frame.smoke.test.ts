@@ -92,14 +92,13 @@ it.each(VIEWS)(
   },
 );
 
-it("the dashboard opens on Topics, and URLs of older releases lead to the matching tabs", async () => {
+it("the dashboard opens on Topics, and each URL leads to its tab", async () => {
   for (const [address, tab, text] of [
     ["", "Topics", "room"],
-    ["overview", "Cluster", "Busiest publishers"],
-    ["connections?sort=lag", "Clients", "thermometer"],
-    ["node", "Cluster", "Writes to disk"],
-    ["sessions", "Clients", "thermometer"],
-    ["messages?topic=room%2F1&from=earliest", "Topics", "21.5"],
+    ["cluster", "Cluster", "Busiest publishers"],
+    ["clients?sort=lag", "Clients", "thermometer"],
+    ["cluster", "Cluster", "Writes to disk"],
+    ["topics?topic=room%2F1&from=earliest", "Topics", "21.5"],
   ] as const) {
     await open(address);
     await expect.poll(currentTab, PATIENCE).toBe(tab);

@@ -102,7 +102,7 @@ it("a shared URL still opens after the login form, and shows only the topics tha
   await lists(".tile :is(strong, .no-plot)", Array(2).fill("You may not read this topic."));
 });
 
-it("pins are stored per user on the node, including those that an older release kept in localStorage", async () => {
+it("pins are stored per user on the node", async () => {
   const admin = await Admin.close(node.url);
   const [ana, rui] = [await admin.addUser("ana", "air"), await admin.addUser("rui", "air")];
   const logIn = async ({ user, password }: typeof ana): Promise<void> => {
@@ -113,16 +113,14 @@ it("pins are stored per user on the node, including those that an older release 
     await page.getByLabel("Password").fill(password);
     await page.keyboard.press("Enter");
   };
-  await page.goto(node.url);
-  await page.evaluate(`localStorage.setItem("jangada-pins / ana", '["air#battery"]')`);
   await logIn(ana);
   await click("Pin air co2");
-  await lists(PINNED, ["air battery", "air co2"]);
+  await lists(PINNED, ["air co2"]);
   await page.evaluate("localStorage.clear()");
   await logIn(rui);
   await lists(".board h2", ["Suggested charts"]);
   await logIn(ana);
-  await lists(PINNED, ["air battery", "air co2"]);
+  await lists(PINNED, ["air co2"]);
 });
 
 it("pinned charts of a filter, a meter and a plug share one time axis, and a silent sensor is marked as overdue", async () => {

@@ -310,7 +310,7 @@ it("the message list pages backwards and forwards, and shows only the newest 100
 it("a filter's page starts from retained messages or an event id, can pause, and shows equivalent commands", async () => {
   const { id } = await client.publish("forms/a", '{"n":9007199254740993}', { retain: true });
   await client.publish("forms/a", "not retained");
-  await page.goto(`${home()}#/messages?topic=forms/%2B&from=retained`);
+  await page.goto(`${home()}#/topics?topic=forms/%2B&from=retained`);
   await lists(LINES, ['{"n":9007199254740993}']);
   await click("Pause");
   await client.publish("forms/b", new Uint8Array([0xff, 0x41]), { retain: true });

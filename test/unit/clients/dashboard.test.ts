@@ -16,12 +16,8 @@ describe("the URL fragment", () => {
     ["#/?topic=a", { view: "topics", topic: "a", from: "" }],
     ["#/topics?search=why?", { view: "topics", topic: "", search: "why?" }],
     ["#/work?consumer=mail", { view: "work", consumer: "mail" }],
-    ["#/messages?topic=room%2F%2B&from=earliest", { view: "topics", topic: "room/+", from: "earliest" }],
-    ["#/messages", { view: "topics", topic: "#" }],
-    ["#/connections?sort=lag", { view: "clients", sort: "lag" }],
-    ["#/sessions", { view: "clients" }],
-    ["#/overview", { view: "cluster" }],
-    ["#/node", { view: "cluster" }],
+    ["#/topics?topic=room%2F%2B&from=earliest", { view: "topics", topic: "room/+", from: "earliest" }],
+    ["#/clients?sort=lag", { view: "clients", sort: "lag" }],
   ] as const)("%j is parsed into the expected route", (hash, route) => {
     expect(routeOf(hash)).toMatchObject(route);
   });

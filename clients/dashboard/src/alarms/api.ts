@@ -1,6 +1,6 @@
 /** A client for the alarm rule routes, which only administrators may use. */
 import type * as Api from "../../../js/src/wire.js";
-import { nullIfUnsupported, read, request } from "../api.js";
+import { read, request } from "../api.js";
 import { unlessGone } from "../unchanged.js";
 
 /**
@@ -12,13 +12,9 @@ const SET_MS_MAX = 300_000;
 const pathOf = (name: string): string => `alarms/${encodeURIComponent(name)}`;
 
 export const alarms = {
-  /**
-   * Lists the alarm rules, each with up to `limit` of its topics. Resolves with `null` if the node's release
-   * does not support alarms.
-   */
-  list: async (limit: number): Promise<readonly Api.Alarm[] | null> =>
-    (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`).catch(nullIfUnsupported))?.alarms ??
-    null,
+  /** Lists the alarm rules, each with up to `limit` of its topics. */
+  list: async (limit: number): Promise<readonly Api.Alarm[]> =>
+    (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`)).alarms,
   set: async (name: string, settings: Api.AlarmSettings, dryRun: boolean): Promise<Api.AlarmChange> =>
     (
       await request("PUT", `${pathOf(name)}?dryRun=${dryRun}`, settings, AbortSignal.timeout(SET_MS_MAX))

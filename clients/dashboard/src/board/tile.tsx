@@ -119,7 +119,7 @@ interface TileState {
   readonly key: number;
 }
 
-/** Returns whether a filter matches a topic with imported readings. An older node has no route for this. */
+/** Returns whether a filter matches a topic with imported readings. */
 function matchesImported(filter: string): Promise<boolean> {
   return read<ImportedTopicPage>(`imported?${queryOf({ topic: filter, limit: 1 })}`).then(
     ({ topics }) => topics.length > 0,

@@ -67,7 +67,7 @@ export function UnresponsiveNodes({ unanswered }: ResponseCoverage): VNode | nul
   return (
     <p class="warning">
       {unanswered.length === 1 ? "Node" : "Nodes"} {unanswered.join(", ")} did not respond, so streams, rates
-      and refusals from there are missing. A node that is down or runs an older release cannot respond.
+      and refusals from there are missing. A node that is down or busy cannot respond.
     </p>
   );
 }

@@ -3,7 +3,7 @@
  * consumers with a destination URL.
  */
 import type * as Api from "../../../js/src/wire.js";
-import { nullIfUnsupported, ROWS_MAX, read, request } from "../api.js";
+import { ROWS_MAX, read, request } from "../api.js";
 import { unlessGone } from "../unchanged.js";
 
 export type Mapping = Api.BridgeMapping;
@@ -109,19 +109,11 @@ export const work = {
   /** Sends a test message, and rejects if it fails. With `saved`, omitted settings are the stored ones. */
   test: async (name: string, settings: Api.WebhookTest, saved: boolean): Promise<void> => {
     const path = `${pathOf(name)}/test?saved=${saved}`;
-    const response = await request("POST", path, settings, AbortSignal.timeout(TEST_MS_MAX)).catch(
-      nullIfUnsupported,
-    );
-    if (response === null) throw new Error("upgrade every node of the cluster to send this test");
+    const response = await request("POST", path, settings, AbortSignal.timeout(TEST_MS_MAX));
     const { delivered, error }: Api.WebhookTestResult = await response.json();
     if (!delivered) throw new Error(`the test failed: ${error}`);
   },
-  /** Fetches one page of share names. It is empty if the node is too old to list them. */
-  shares: async (cursor: string): Promise<Page<Api.Share>> =>
-    (await page<Api.Share, "shares">("shares", { cursor }).catch(nullIfUnsupported)) ?? {
-      rows: [],
-      next: null,
-    },
+  shares: (cursor: string): Promise<Page<Api.Share>> => page("shares", { cursor }),
   group: (name: string): Promise<Group> => read(routeOf(name)),
   changeGroup: (name: string, change: Api.ShareGroupChange): Promise<unknown> =>
     request("PATCH", routeOf(name), change),

@@ -57,7 +57,7 @@ export function WebhookActions({
     await runAction(() => work.test(name, {}, true), `sent a test to ${name}`);
   };
   const save = async (value: Values): Promise<void> => {
-    const patch = webhookOf(value, consumer.preset);
+    const patch = webhookOf(value);
     const commas = commaWarnings(patch.filters, consumer.filters);
     assertConfirmed(value, patch.filters, [
       ...commas,

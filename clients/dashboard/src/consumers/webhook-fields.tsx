@@ -84,7 +84,7 @@ function TestButton({ saved }: { readonly saved: Consumer | undefined }): VNode 
     try {
       const value = valuesOf(form);
       const name = saved?.name ?? (value("name").trim() || "test");
-      await work.test(name, destinationOf(value, saved?.preset), saved !== undefined);
+      await work.test(name, destinationOf(value), saved !== undefined);
       setOutcome({ tone: "alive", text: "The test was sent. Check that it has arrived." });
     } catch (error) {
       setOutcome({ tone: "failure", text: messageOf(error) });

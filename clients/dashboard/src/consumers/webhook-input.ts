@@ -25,11 +25,8 @@ function headersOf(text: string): Record<string, string> {
 export const presetNamed = (name: string): PresetName | null =>
   PRESET_NAMES.find((one) => one === name) ?? null;
 
-/**
- * Returns the settings that determine where and how a message is sent. `savedPreset` is the preset of the
- * webhook being edited. Unless a preset is set or removed, its field is omitted, because 1.0.0 rejects it.
- */
-export function destinationOf(value: Values, savedPreset?: PresetName): WebhookTest {
+/** Returns the settings that determine where and how a message is sent. */
+export function destinationOf(value: Values): WebhookTest {
   const to = value("to").trim();
   const preset = presetNamed(value("service"));
   const chat = value("chat").trim();
@@ -39,7 +36,7 @@ export function destinationOf(value: Values, savedPreset?: PresetName): WebhookT
   // Accept only an HTTP URL. Given an MQTT URL, the node would create a bridge instead of a webhook.
   if (!/^https?:\/\//i.test(to)) throw new Error("the address must begin with http:// or https://");
   const body = value("body") === "payload" ? "payload" : "record";
-  return { to, headers, body, ...(savedPreset !== undefined && { preset }) };
+  return { to, headers, body, preset };
 }
 
 /** Parses a duration such as `30s` into seconds. `what` names it in an error. */
@@ -80,8 +77,8 @@ export function commaWarnings(filters: readonly string[] = [], saved: readonly s
     );
 }
 
-/** Returns all settings of the form. `savedPreset` is the preset of the webhook being edited. */
-export function webhookOf(value: Values, savedPreset?: PresetName): ConsumerChange {
+/** Returns all settings of the form. */
+export function webhookOf(value: Values): ConsumerChange {
   const rate = value("maxRate").trim();
   const filters = linesOf(value("filters"));
   if (filters.length === 0) throw new Error("enter at least one topic or filter");
@@ -90,7 +87,7 @@ export function webhookOf(value: Values, savedPreset?: PresetName): ConsumerChan
   if (rate !== "" && !(Number(rate) > 0))
     throw new Error("the rate must be a number above 0, such as 10 or 0.5");
   return {
-    ...destinationOf(value, savedPreset),
+    ...destinationOf(value),
     ...retriesOf(value),
     filters,
     maxRate: rate === "" ? null : Number(rate),

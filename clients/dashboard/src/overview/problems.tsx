@@ -25,9 +25,7 @@ const OF_CLIENT = /^(?:flooding_client|slow_client|shared_client_id)$/;
 function pageOf({ kind, subject, edge, node }: Problem): string | undefined {
   if (kind === "invalid_payloads") return hashOf("schemas");
   if (OF_CONSUMER.test(kind) && subject !== "") return hashOf("work", { consumer: subject });
-  if (!OF_CLIENT.test(kind) || subject === "") return undefined;
-  // A node of release 1.0.0 does not report the client's protocol, so search for its id instead.
-  if (edge === undefined) return hashOf("clients", { search: subject });
+  if (!OF_CLIENT.test(kind) || edge === undefined) return undefined;
   return hashOf("clients", { client: writeName({ id: subject, edge, node }) });
 }
 

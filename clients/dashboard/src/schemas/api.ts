@@ -17,7 +17,6 @@ export const setSchema = ({ filter, schema }: Draft): Promise<unknown> =>
 export const removeSchema = (filter: string): Promise<Unchanged | undefined> =>
   unlessGone(request("DELETE", addressOf({ filter })), "schema_not_found", `${filter} has no schema`);
 
-export async function trialPage({ filter, schema }: Draft, from?: string): Promise<Api.SchemaTrial> {
-  const query = new URLSearchParams({ filter, ...(from && { from }) });
-  return (await request("POST", `schemas/check?${query}`, schema)).json();
-}
+/** Tries a schema on the first page of stored messages, which has those that subscribers may yet get. */
+export const firstTrialPage = async ({ filter, schema }: Draft): Promise<Api.SchemaTrial> =>
+  (await request("POST", `schemas/check?${new URLSearchParams({ filter })}`, schema)).json();

@@ -11,7 +11,7 @@ import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
 import { TopicField } from "../topic-field.js";
 import { messageOf } from "../use-polled.js";
-import { type Draft, readSchemas, setSchema, trialPage } from "./api.js";
+import { type Draft, firstTrialPage, readSchemas, setSchema } from "./api.js";
 import { TrialResult } from "./trial.js";
 
 const EXAMPLE = `{
@@ -76,7 +76,7 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
   const save = async (value: Values): Promise<void> => {
     const draft = draftOf(value);
     if (typeof draft === "string") return setTried(draft);
-    const trial = await trialPage(draft);
+    const trial = await firstTrialPage(draft);
     const replaced = saved === undefined ? await readSchemas({ filter: draft.filter }) : [];
     const [waiting] = waitingExamples(trial);
     assertConfirmed(value, draft, [

@@ -1,7 +1,6 @@
 /** Says on a topic's page which schema its payloads must match. */
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { nullIfUnsupported } from "../api.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { readSchemas } from "./api.js";
@@ -9,10 +8,7 @@ import { readSchemas } from "./api.js";
 const POLL_INTERVAL_MS = 30_000;
 
 export function SchemaLine({ topic }: { readonly topic: string }): VNode | null {
-  const look = useCallback(
-    () => readSchemas({ topic, consistency: "local" }).catch(nullIfUnsupported),
-    [topic],
-  );
+  const look = useCallback(() => readSchemas({ topic, consistency: "local" }), [topic]);
   const [applied] = usePolled(look, POLL_INTERVAL_MS).result ?? [];
   if (applied === undefined) return null;
   return (

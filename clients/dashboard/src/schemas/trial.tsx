@@ -1,11 +1,12 @@
 /** Tries a schema on the stored messages, and shows the result. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { exampleText, type Trial, trialText, wholeTrial } from "../../../../common/schemas.js";
+import { exampleText, type Trial, trialText } from "../../../../common/schemas.js";
+import { jangada } from "../api.js";
 import { Dialog } from "../dialog.js";
 import { Prose } from "../prose.js";
 import { messageOf } from "../use-polled.js";
-import { type Draft, trialPage } from "./api.js";
+import type { Draft } from "./api.js";
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
@@ -15,10 +16,8 @@ export function TrialResult({ draft }: { readonly draft: Draft }): VNode {
   useEffect(() => {
     const left = new AbortController();
     setOutcome(null);
-    void wholeTrial((from) => {
-      left.signal.throwIfAborted();
-      return trialPage(draft, from);
-    })
+    void jangada.schemas
+      .check(draft.filter, draft.schema as object, { signal: left.signal })
       .catch(messageOf)
       .then((result) => left.signal.aborted || setOutcome(result));
     return () => left.abort();

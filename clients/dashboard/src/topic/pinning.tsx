@@ -6,7 +6,7 @@ import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
 import type * as Api from "../../../js/src/wire.js";
-import { HOME, nullIfUnsupported, read, request } from "../api.js";
+import { HOME, read, request } from "../api.js";
 import { useRunAction } from "../notice.js";
 import { PINS_MAX, parsePin, pinOf, pinsIn } from "../pins.js";
 import { failureOf, usePolled } from "../use-polled.js";
@@ -33,34 +33,22 @@ const inTurn = serialQueue();
 const PinsContext = createContext<OwnPins | null>(null);
 
 /**
- * Returns the `localStorage` key of a user's pinned charts. It includes the base path, because a proxy may
+ * The `localStorage` key of a visitor's pinned charts. It includes the base path, because a proxy may
  * serve several clusters on one origin.
  */
-const keyOf = ({ user }: Identity): string => `jangada-pins ${HOME.pathname} ${user ?? ""}`;
+const STORAGE_KEY = `jangada-pins ${HOME.pathname} `;
 const isVisitor = ({ open, user }: Identity): boolean => !open && user === null;
 
-function pinsOfBrowser(identity: Identity): readonly string[] {
+function pinsOfBrowser(): readonly string[] {
   try {
-    return pinsIn(JSON.parse(localStorage.getItem(keyOf(identity)) ?? "[]"));
+    return pinsIn(JSON.parse(localStorage.getItem(STORAGE_KEY) ?? "[]"));
   } catch {
     return [];
   }
 }
 
-async function storeOnNode(identity: Identity, pins: readonly string[]): Promise<boolean> {
-  return !isVisitor(identity) && (await request("PUT", "pins", { pins }).catch(nullIfUnsupported)) !== null;
-}
-
-/**
- * Loads the user's pinned charts. If the node has none, falls back to `localStorage`, where older releases
- * stored them, and migrates them to the node.
- */
 async function load(identity: Identity): Promise<readonly string[]> {
-  const stored = isVisitor(identity) ? null : (await read<Api.Pins>("pins").catch(nullIfUnsupported))?.pins;
-  if (stored) return pinsIn(stored);
-  const pins = pinsOfBrowser(identity);
-  if (pins.length > 0) await storeOnNode(identity, pins).catch(() => false);
-  return pins;
+  return isVisitor(identity) ? pinsOfBrowser() : pinsIn((await read<Api.Pins>("pins")).pins ?? []);
 }
 
 /** A `catch` handler for a user who may not have pins. If the node does not answer, the pins remain unknown. */
@@ -71,9 +59,9 @@ function noneIfRefused(error: unknown): readonly string[] {
 
 async function store(identity: Identity, pins: readonly string[]): Promise<void> {
   if (pins.length > PINS_MAX) throw new Error(`at most ${PINS_MAX} charts can be pinned; unpin one first`);
-  if (await storeOnNode(identity, pins)) return;
+  if (!isVisitor(identity)) return void (await request("PUT", "pins", { pins }));
   try {
-    localStorage.setItem(keyOf(identity), JSON.stringify(pins));
+    localStorage.setItem(STORAGE_KEY, JSON.stringify(pins));
   } catch {
     throw new Error("this browser does not let the page store its pins; allow site data for this address");
   }
