@@ -62,34 +62,12 @@ interface Example {
   readonly reason: string;
 }
 
-/** The result of trying a schema on stored messages. `next` is null once all of them are checked. */
+/** The result of trying a schema on stored messages. */
 export interface Trial {
   readonly checked: number;
   readonly invalid: number;
   readonly examples: readonly Example[];
-  readonly next: string | null;
   readonly warnings: readonly string[];
-}
-
-const EXAMPLES_MAX = 20;
-
-/** Requests the pages of a trial up to the last, and adds them up. It keeps the first example for each reason. */
-export async function wholeTrial(pageFrom: (from: string | undefined) => Promise<Trial>): Promise<Trial> {
-  let total = await pageFrom(undefined);
-  while (total.next !== null) {
-    const { checked, invalid, examples } = total;
-    const page = await pageFrom(total.next);
-    const others = page.examples.filter(
-      ({ kind, reason }) => !examples.some((known) => known.kind === kind && known.reason === reason),
-    );
-    total = {
-      ...page,
-      checked: checked + page.checked,
-      invalid: invalid + page.invalid,
-      examples: [...examples, ...others].slice(0, EXAMPLES_MAX),
-    };
-  }
-  return total;
 }
 
 export function trialText({ checked, invalid, examples }: Trial): string {

@@ -127,9 +127,9 @@ const EDGE_COLUMNS = ["edge", "member", "clients", "lag", "version", "mqtt", "ht
 
 /**
  * Formats a table of the edge nodes, which serve clients without taking part in Raft. An empty line precedes
- * it. Returns "" if there are none, or if the responding node is too old to list them.
+ * it. Returns "" if there are none.
  */
-export function edgeTable({ edges = [] }: Partial<Wire.Cluster>): string {
+export function edgeTable({ edges }: Pick<Wire.Cluster, "edges">): string {
   if (edges.length === 0) return "";
   const rows = edges.map(({ name, member, clients, lag, version, mqtt, http, since }) => {
     const time = new Date(since).toJSON()?.replace(/\.\d+Z$/, "Z");

@@ -4,7 +4,6 @@ import { isUtf8 } from "node:buffer";
 import { buffer } from "node:stream/consumers";
 import { publishOne } from "../../clients/js/src/publishing/publishing.js";
 import { mayBePublished, REPLY_SECONDS, Reply } from "../../clients/js/src/publishing/requesting.js";
-import { orUnsupported } from "../../clients/js/src/streams/stream-options.js";
 import { ConfigError } from "../base/errors.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
 import { count, path, printable, seconds, text, toggle } from "../config/kinds.js";
@@ -100,7 +99,7 @@ async function replyTo(
   const query = { topic, timeout, reply, match, client, qos };
   const responseMsMax = timeout * 1_000 + SILENCE_MS_MAX;
   const asked = { method, path: "topic/requests", query, headers, body: payload, responseMsMax };
-  const { head, body } = await withRetryAfter(() => open(base, asked)).catch(orUnsupported("requests"));
+  const { head, body } = await withRetryAfter(() => open(base, asked));
   return new Reply(new Uint8Array(await buffer(body)), (name) => head.headers[name]?.toString());
 }
 

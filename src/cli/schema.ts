@@ -1,23 +1,17 @@
 /** `jangada schema`: manages the JSON Schemas that the payloads of topics must match. */
 
+import { Schemas } from "../../clients/js/src/administration/schemas.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { asError } from "../../common/errors.js";
 import { escaped, quoted } from "../../common/format.js";
-import {
-  exampleText,
-  parseSchema,
-  publisherText,
-  trialText,
-  waitingExamples,
-  wholeTrial,
-} from "../../common/schemas.js";
+import { exampleText, parseSchema, publisherText, trialText, waitingExamples } from "../../common/schemas.js";
 import { fileText } from "./access/read-input.js";
 import { type CliCommand, type Given, jsonOption } from "./base/command.js";
 import { timeText } from "./base/describe.js";
 import { ClientFailure } from "./base/failure.js";
 import { note, noteWarning, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
-import { call } from "./remote/api.js";
+import { call, sendTo } from "./remote/api.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 /** A file may be far larger than a schema's limit, which counts neither white space nor UTF-16's second bytes. */
@@ -67,10 +61,6 @@ async function readSchema(path: string): Promise<unknown> {
   }
 }
 
-function trialPage(base: URL, filter: string, body: unknown, from?: string): Promise<Wire.SchemaTrial> {
-  return call(base, "POST schemas/check", { examples: "array" }, { query: { filter, from }, body });
-}
-
 async function set(
   base: URL,
   [filter = "", path = ""]: readonly string[],
@@ -93,7 +83,14 @@ async function set(
 /** Warns of the invalid messages that subscribers may yet get. It never fails, because the schema is already set. */
 async function warnOfWaiting(base: URL, filter: string, body: unknown): Promise<void> {
   try {
-    const waiting = waitingExamples(await trialPage(base, filter, body));
+    // The first page has the retained messages, the delayed messages and the wills.
+    const page = await call<Wire.SchemaTrial>(
+      base,
+      "POST schemas/check",
+      { examples: "array" },
+      { query: { filter }, body },
+    );
+    const waiting = waitingExamples(page);
     if (waiting.length === 0) return;
     noteWarning("some messages that were accepted earlier do not match, and are still delivered, such as:");
     for (const example of waiting) note(`  ${oneLine(exampleText(example))}`);
@@ -108,7 +105,7 @@ async function check(
   given: SchemaOptions,
 ): Promise<number> {
   const body = await readSchema(path);
-  const trial = await wholeTrial((from) => trialPage(base, filter, body, from));
+  const trial = await new Schemas(sendTo(base)).check(filter, body as object);
   const { checked, invalid, examples, warnings } = trial;
   const lines = [trialText(trial), ...examples.map((example) => `  ${exampleText(example)}`)];
   await report(given, { checked, invalid, examples, warnings }, lines);

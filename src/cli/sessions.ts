@@ -2,7 +2,6 @@
  * `jangada sessions`: lists, shows and deletes the cluster's MQTT sessions, through the HTTP API of any node.
  */
 
-import { hasCode } from "../../clients/js/src/base/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { NO_REMOVALS } from "../../common/removals.js";
 import { oneOf, toggle } from "../config/kinds.js";
@@ -72,14 +71,9 @@ async function askAbout(
       "invalid_request",
       "the client id is empty: a client that sends none is given one, which jangada sessions ls shows",
     );
-  const byPath = (): Promise<object> =>
-    call(base, `${method} sessions/${encodeURIComponent(id)}`, {}, { query });
-  if (!UNFIT_FOR_PATHS.test(id)) return byPath();
-  return call(base, `${method} session`, {}, { query: { id, ...query } }).catch((error: unknown) => {
-    // An older node has no `/session?id=ID` route, so retry with `/sessions/ID`.
-    if (hasCode(error, "not_found") && !/^\.+$/.test(id)) return byPath();
-    throw error;
-  });
+  return UNFIT_FOR_PATHS.test(id)
+    ? call(base, `${method} session`, {}, { query: { id, ...query } })
+    : call(base, `${method} sessions/${encodeURIComponent(id)}`, {}, { query });
 }
 
 async function list(base: URL, _args: readonly string[], given: SessionOptions): Promise<void> {

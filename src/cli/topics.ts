@@ -58,7 +58,7 @@ const options = {
 
 const POLL_MS_MIN = 200;
 const POLL_MS_MAX = 5_000;
-const NO_RESPONSE = "it is down or of an older release; waiting for it";
+const NO_RESPONSE = "it is down; waiting for it";
 
 const TOPIC = { name: "string", messages: "number", bytes: "number" } as const;
 
@@ -126,8 +126,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
   const topic = await call<Topic>(base, `GET ${topicPath(name)}`, TOPIC, { query: consistencyOf(given) });
   if (given.json === true) return print(`${JSON.stringify(topic)}\n`);
   const { retentionInForce, ...fields } = topic;
-  // List the retention limits that apply to the topic. A node with an older release does not report them.
-  const lines = retentionInForce ? inForceLines(retentionInForce) : [];
+  const lines = inForceLines(retentionInForce);
   await print(formatFields(fields) + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
 }
 

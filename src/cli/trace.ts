@@ -1,6 +1,5 @@
 /** `jangada trace`: shows what became of a message at each session, shared subscription and consumer. */
 
-import { hasCode } from "../../clients/js/src/base/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { ConfigError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
@@ -11,7 +10,6 @@ import { timeText } from "./base/describe.js";
 import { counted, note, oneLine, print } from "./base/output.js";
 import { checkCount } from "./base/verbs.js";
 import { call, consistencyOf } from "./remote/api.js";
-import { missingFeature } from "./remote/http-failure.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const MESSAGES_DEFAULT = 5;
@@ -65,11 +63,7 @@ ${optionsHelp(options)}`,
     if (topic === undefined && given.id === undefined)
       throw new ConfigError("trace takes a topic, or the event id of a message with --id");
     const base = await selectNode(given);
-    try {
-      await traceMessages(base, topic, given);
-    } catch (failure) {
-      throw hasCode(failure, "not_found") ? missingFeature(base, "traces") : failure;
-    }
+    await traceMessages(base, topic, given);
     return 0;
   },
 };

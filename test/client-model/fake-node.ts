@@ -42,7 +42,6 @@ export class FakeNode {
         ? refusal(result.status, result.code)
         : { status: 200, body: bodyOf(route, result) };
     }
-    if (this.#history.program.isOldNode) return refusal(400, "invalid_request");
     const isBusy = attempt.fault === "busy";
     const results = commands.slice(0, isBusy ? 1 : undefined).map((command) => {
       const result = this.#commit(command, token.user, attempt);

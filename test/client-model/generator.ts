@@ -141,11 +141,14 @@ export function generate(seed: number): Program {
 
 function settingOf(dice: Dice): Setting {
   const isPage = dice.chance(0.4);
+  const browser = dice.pick(["chromium", "chromium", "firefox"] as const);
+  const isCrossOrigin = isPage && dice.chance(0.5);
+  // This draw is unused. Without it, the seeds of the regression tests would give other programs.
+  dice.chance(0.5);
   return {
     isPage,
-    browser: dice.pick(["chromium", "chromium", "firefox"]),
-    isCrossOrigin: isPage && dice.chance(0.5),
-    isOldNode: dice.chance(0.12),
+    browser,
+    isCrossOrigin,
     nodeCount: dice.pick([1, 1, 3]),
     payloadBytesMax: dice.chance(0.03) ? 30_000 : 200,
     latencyMs: dice.pick([2, 2, 20, 20, 100, 750]),

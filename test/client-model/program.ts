@@ -86,8 +86,6 @@ export interface Program {
   readonly browser: "chromium" | "firefox";
   /** Whether the node has another origin than the page, so that each request needs a preflight. */
   readonly isCrossOrigin: boolean;
-  /** Whether the node runs 1.0.0, which refuses separate records. */
-  readonly isOldNode: boolean;
   readonly nodeCount: number;
   readonly payloadBytesMax: number;
   /** The time that a request or a response travels. */

@@ -127,7 +127,7 @@ function membersOf({ name, file, node }: Declared): SyntaxNode[] {
 
 /** Lists a type's fields, including those inherited from unexported types, so that a call's options appear together. */
 function fieldsOf(declared: Declared): string[] {
-  const { file, node } = declared;
+  const { file } = declared;
   const own = membersOf(declared)
     .filter((it) => !isMethod(it))
     .map((it) => {
@@ -135,10 +135,28 @@ function fieldsOf(declared: Declared): string[] {
       const about = joined(" ", commentOf(file, it), linksOf(declared, [it]));
       return joined(": ", code(it["optional"] ? text.replace(/ \| undefined$/, "") : text), about);
     });
-  const bases = under(node, "extends").flatMap(
-    (it) => scopeOf(file.path).get(textOf(file, it))?.find() ?? [],
-  );
-  return [...own, ...bases.filter((it) => !EXPORTS.includes(it)).flatMap(fieldsOf)];
+  return [...own, ...hiddenBasesOf(declared).flatMap(fieldsOf)];
+}
+
+/** Returns the types that a type extends and that are not exported. Their members are listed as its own. */
+function hiddenBasesOf({ file, node }: Declared): Declared[] {
+  return under(node, "extends", "superClass")
+    .flatMap((it) => scopeOf(file.path).get(textOf(file, it))?.find() ?? [])
+    .filter((it) => !EXPORTS.includes(it));
+}
+
+/** Describes a type's methods under the name `owner`, including those inherited from unexported classes. */
+function methodsOf(declared: Declared, owner: string): (string | false)[] {
+  const { file, node } = declared;
+  const methods = membersOf(declared).filter(isMethod);
+  const own = [...new Set(methods.map((it) => keyOf(file, it)))].flatMap((key) => {
+    // Reverse the overloads, because the simplest one is declared last.
+    const overloads = methods.filter((it) => keyOf(file, it) === key).reverse();
+    const forms = overloads.flatMap((it) => [commentOf(file, it), fenced("ts", signatureOf(file, it))]);
+    return [`#### ${owner}.${key}`, ...forms, linksOf(declared, overloads)];
+  });
+  const bases = node.type === "ClassDeclaration" ? hiddenBasesOf(declared) : [];
+  return [...own, ...bases.flatMap((it) => methodsOf(it, owner))];
 }
 
 function sectionOf(declared: Declared): string {
@@ -149,20 +167,17 @@ function sectionOf(declared: Declared): string {
   if (!body)
     return blocks(head, fenced("ts", (isValue(declared) ? signatureOf : textOf)(file, node)), see(node));
 
-  const methods = membersOf(declared).filter(isMethod);
-  const calls = [...new Set(methods.map((it) => keyOf(file, it)))].flatMap((key) => {
-    // Reverse the overloads, because the simplest one is declared last.
-    const overloads = methods.filter((it) => keyOf(file, it) === key).reverse();
-    const forms = overloads.flatMap((it) => [commentOf(file, it), fenced("ts", signatureOf(file, it))]);
-    return [`#### ${name}.${key}`, ...forms, see(...overloads)];
-  });
-  const bases = under(node, "typeParameters", "extends", "superClass");
-  const opening = code(oneLine(textOf(file, { start: node.start, end: body.start })));
+  // A class is shown without an unexported superclass, because it is shown with that class's members.
+  const [superClass] = under(node, "superClass");
+  const hidesBase = superClass !== undefined && hiddenBasesOf(declared).length > 0;
+  const bases = under(node, "typeParameters", "extends", ...(hidesBase ? [] : ["superClass"]));
+  const end = hidesBase ? file.text.lastIndexOf("extends", superClass.start) : body.start;
+  const opening = code(oneLine(textOf(file, { start: node.start, end })));
   return blocks(
     head,
     bases.length > 0 && joined(" ", `${opening}.`, see(...bases)),
     list(fieldsOf(declared)),
-    ...calls,
+    ...methodsOf(declared, name),
   );
 }
 

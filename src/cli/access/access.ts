@@ -148,8 +148,6 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     passwords: passwords && warnUnlessNfc(passwords, await fileText(passwords)),
     acl: acl && warnUnlessNfc(acl, await fileText(acl)),
     anonymous,
-    // Send `dryRun` in the request body, so that a node too old to support dry runs rejects the request. Such
-    // a node would ignore an unknown query parameter, and really import the users.
     dryRun: given["dry-run"] || undefined,
   };
   const response = await importAccess(base, body);

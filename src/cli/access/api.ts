@@ -4,7 +4,6 @@
  */
 
 import type { Optional } from "../../../clients/js/src/administration/consumer-types.js";
-import { hasCode } from "../../../clients/js/src/base/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { quoted } from "../../../common/format.js";
 import { limits } from "../../base/limits/limits.js";
@@ -57,14 +56,10 @@ export async function grantsTo(base: URL, subjects: readonly string[]): Promise<
   return lists.flat();
 }
 
-/** Returns the deny rules of users and groups. A node of a release without deny rules has none. */
+/** Returns the deny rules of users and groups. */
 export async function denyRulesTo(base: URL, subjects: readonly string[]): Promise<readonly Wire.DenyRule[]> {
   const lists: Wire.DenyRule[][] = [];
-  try {
-    for (const to of subjects) lists.push(await clientOf(base).denyRules.list(to));
-  } catch (failure) {
-    if (!hasCode(failure, "not_found")) throw failure;
-  }
+  for (const to of subjects) lists.push(await clientOf(base).denyRules.list(to));
   return lists.flat();
 }
 

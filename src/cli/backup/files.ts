@@ -136,11 +136,6 @@ async function* download(base: URL, write: WriteBytes): AsyncIterable<Uint8Array
       yield chunk;
     }
   } catch (failure) {
-    if (systemCode(failure) === "not_found")
-      throw new ClientFailure(
-        "not_found",
-        `${base.origin} has no backups: upgrade that node, or check --url`,
-      );
     if (systemCode(failure) !== "connection_lost") throw failure;
     throw new ClientFailure(
       "connection_lost",

@@ -48,7 +48,6 @@ const options = {
 const HISTORY_MESSAGES = 5 * LAST_MESSAGES.terminal;
 /** How long to wait for the user's own presence message after joining a chat room. */
 const OWN_PRESENCE_MS_MAX = 2_000;
-const HISTORY_PAGE = 1_000;
 /** The timeout for history requests. It is short because the chat also works without its history. */
 const HISTORY_SILENCE_MS_MAX = 5_000;
 const NO_LIST = "* the list needs permission to read chat/ROOM/here/+";
@@ -129,10 +128,7 @@ function mqttUrls(list: string): readonly string[] {
   return urls;
 }
 
-/**
- * Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. An
- * older node cannot return only the latest messages, so its whole history is read page by page to reach them.
- */
+/** Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. */
 async function saidBefore(base: URL, room: string): Promise<readonly ChatMessage[]> {
   const get = <Body extends object>(rest: string, query: Query = {}): Promise<Body> =>
     call(
@@ -146,16 +142,11 @@ async function saidBefore(base: URL, room: string): Promise<readonly ChatMessage
     // node has caught up with the leader. The history request below does not wait, and could otherwise miss
     // messages.
     await get("");
-    let said: readonly ChatMessage[] = [];
-    let after: string | undefined;
-    do {
-      const query = { limit: HISTORY_PAGE, after, last: after === undefined ? HISTORY_MESSAGES : undefined };
-      const { messages, next }: Wire.HistoryPage = await get("/messages", query);
-      const page = messages.flatMap(({ payload }) => parseChatMessage(String(payload)) ?? []);
-      said = [...said.slice(-HISTORY_PAGE), ...page];
-      after = typeof next === "string" ? next : undefined;
-    } while (after !== undefined);
-    return said;
+    const { messages }: Wire.HistoryPage = await get("/messages", {
+      last: HISTORY_MESSAGES,
+      limit: HISTORY_MESSAGES,
+    });
+    return messages.flatMap(({ payload }) => parseChatMessage(String(payload)) ?? []);
   } catch {
     return [];
   }
@@ -195,9 +186,7 @@ class ChatTerminal {
         this.#screen.note(isConnected ? "connected again" : "the node is gone; looking for another one"),
     });
     if (room.isListed && !(await Promise.race([listed, pause(OWN_PRESENCE_MS_MAX, false, { ref: false })])))
-      this.#screen.note(
-        "you are not in the room's list yet: that needs a leader, and all nodes upgraded to a release with presence",
-      );
+      this.#screen.note("you are not in the room's list yet: that needs a leader");
     // Read the history after subscribing, so that no message is missed between the history and the live
     // stream.
     const before = (await saidBefore(history, options.room)).filter((said) => this.#seen.isNew(said));

@@ -63,9 +63,6 @@ async function list(base: URL, [filter]: readonly string[], given: DelayedOption
   const shape = { topic: "string", key: "string", due: "number" } as const;
   for await (const row of rowsOf<Wire.DelayedMessage>(base, { path: "delayed", query }, shape)) {
     const { topic, key, due, bytes, user, every, cron, zone, stopped } = row;
-    // With `--stopped`, list only the delayed messages that can no longer be published. The node was asked to
-    // filter them, but an older node ignores that query parameter.
-    if (given.stopped && !stopped) continue;
     const cells = [topic, key, timeText(due), formatExactBytes(bytes)];
     if (user) cells.push(`user ${user}`);
     if (every) cells.push(`every ${every}`);

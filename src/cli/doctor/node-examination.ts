@@ -19,10 +19,6 @@ type Problem = Wire.Overview["problems"][number];
 /** The critical problems with which the line about the leader and the voters cannot be `ok`. */
 const QUORUM_KINDS: ReadonlySet<string> = new Set(["no_leader", "quorum_at_risk", "member_down"]);
 
-/** Releases whose overview has no `tolerance` also lack these kinds of problem. */
-const OLD_RELEASE =
-  "this release does not report slow or hung disks, broken links, overload or wrong clocks: upgrade it for a full check";
-
 /**
  * Checks the health of the node at `base`. A node that is unreachable, is still starting or refuses a request
  * is reported as a bad finding. `host` is the address that the node listens on, if known.
@@ -36,7 +32,12 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const metrics = await metricsOf(base);
     const query = { since: Date.now() };
-    const overview = await call<Wire.Overview>(base, "GET overview", { problems: "array" }, { query });
+    const overview = await call<Wire.Overview>(
+      base,
+      "GET overview",
+      { problems: "array", tolerance: "object" },
+      { query },
+    );
     const { problems } = overview;
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
     // Only edge nodes, which serve clients without taking part in Raft, export this metric. They need
@@ -54,7 +55,6 @@ export async function examineNode(
       ...figureFindings(metrics, ownKinds),
       ...(isEdge ? [] : [...dailyWriteFindings(writer, metrics, Date.now()), ...durabilityFindings(facts)]),
       ...(problems.length === 0 ? [good("the node reports no problem")] : problems.map(problemFinding)),
-      ...(overview.tolerance === undefined ? [warning(OLD_RELEASE)] : []),
     ];
   } catch (failure) {
     if (!(failure instanceof JangadaError)) throw failure;
@@ -83,13 +83,8 @@ function problemFinding({ kind, severity, cause, topics, remedy }: Problem): Fin
   return severity === "critical" ? bad(text) : warning(text);
 }
 
-function quorumFinding({ leaderId, members }: Wire.Cluster, { problems, tolerance }: Wire.Overview): Finding {
-  const voters = members.filter(({ role }) => role !== "learner");
-  const reach =
-    tolerance === undefined
-      ? `, voters in reach: ${voters.filter(({ alive }) => alive).length} of ${voters.length}`
-      : `. ${escaped(tolerance.summary)}`;
-  const text = `${leaderId === "" ? "no leader is known" : `node ${leaderId} leads`}${reach}`;
+function quorumFinding({ leaderId }: Wire.Cluster, { problems, tolerance }: Wire.Overview): Finding {
+  const text = `${leaderId === "" ? "no leader is known" : `node ${leaderId} leads`}. ${escaped(tolerance.summary)}`;
   if (problems.some(({ kind, severity }) => severity === "critical" && QUORUM_KINDS.has(kind)))
     return bad(text);
   return leaderId === "" ? warning(text) : good(text);

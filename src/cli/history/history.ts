@@ -1,6 +1,5 @@
 /** `jangada history`: prints stored messages and exits. */
 
-import { hasCode } from "../../../clients/js/src/base/errors.js";
 import { historyRecords } from "../../../clients/js/src/history/history.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { printable, text, toggle } from "../../config/kinds.js";
@@ -8,7 +7,6 @@ import { type CliCommand, optionsHelp, readArguments, refuseTogether } from "../
 import { print } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { call, sendTo } from "../remote/api.js";
-import { missingFeature } from "../remote/http-failure.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { noteGap } from "../sub/stream.js";
 import { LETTERS_WITH_PUBLISHER, lettersHelp, linesAs, showsPublisher } from "../sub/sub-lines.js";
@@ -61,23 +59,18 @@ ${lettersHelp(LETTERS_WITH_PUBLISHER)}`,
     const isForPerson = isTTY && format === "payload" && given.publisher === undefined;
     const asksPublisher = needsPublisher || (isForPerson && (await isAdministrator(base)));
     const records = historyRecords(
-      (path, query) =>
-        sendTo(base)({ method: "GET", path, query: { ...query, publisher: asksPublisher || undefined } }),
+      (path, query) => sendTo(base)({ method: "GET", path, query }),
       filters.length === 1 ? String(filters[0]) : filters,
-      { ...given, publisher: needsPublisher, onGap: noteGap },
+      { ...given, publisher: asksPublisher, onGap: noteGap },
     );
-    try {
-      for await (const record of records) await print(lineOf(record));
-    } catch (failure) {
-      throw hasCode(failure, "not_found") ? missingFeature(base, "history") : failure;
-    }
+    for await (const record of records) await print(lineOf(record));
     return 0;
   },
 };
 
 /** Returns whether the command runs as an administrator of a node that has users. */
 async function isAdministrator(base: URL): Promise<boolean> {
-  // Ignore a failure. The request for the messages reports it, unless the node is only too old for this route.
+  // Ignore a failure. The request for the messages reports it.
   const identity = await call<Wire.Identity>(base, "GET login", {}).catch(() => null);
   return identity?.admin === true && !identity.open;
 }

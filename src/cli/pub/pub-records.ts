@@ -1,7 +1,7 @@
 /**
  * Groups the input lines of `jangada pub --records` into HTTP requests. The number of lines in a request is a
  * power of two. A rejected request is retried with half as many lines, which eventually isolates an invalid
- * line. A single line is sent as an ordinary publish, which older nodes also accept.
+ * line. A single line is sent as an ordinary publish.
  *
  * Halving also prevents duplicates when the user reruns the command with the same idempotency key. Suppose
  * that the first run sent lines 1-4 with the key `abc-1`, and the rerun sends lines 1-8 with that key. The
@@ -39,9 +39,9 @@ const CONFLICT = "idempotency_conflict";
 const CONTENT_ERRORS = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
 /**
  * The error codes that mean that the HTTP endpoint for publishing many messages at once is unavailable,
- * because the node is too old or a proxy blocks unknown paths.
+ * because a proxy blocks unknown paths.
  */
-const ROUTE_ERRORS = ["not_found", "http_403", "http_404", "http_405"];
+const ROUTE_ERRORS = ["http_403", "http_404", "http_405"];
 const LINE_FEED = 0x0a;
 const LETTERS_SKIPPED =
   "the export's dead letters are copies of messages, and are not published; jq -c '.deadLetter // empty' turns them into records";
@@ -63,7 +63,7 @@ export class RecordRequests {
   readonly #warnings = new RecordWarnings();
   /**
    * How many of the next messages to try sending one per request, instead of in batches. It is `Infinity` if
-   * the node does not support batches.
+   * a proxy blocks batches.
    *
    * It is also used when the user reruns a `jangada pub` that sent them one per request. The node recognizes
    * a repeated request only if it is identical.

@@ -108,9 +108,6 @@ function queryOf(given: PubOptions): Query {
 /**
  * Publishes a message that has `--patch`, a condition such as `--if-absent`, or a recurring schedule. A patch
  * uses the node's HTTP patch route, and the other two use its transaction route.
- *
- * A node that is too old for these features then returns an error. On the ordinary publish route, it would
- * ignore the condition or schedule and publish the message anyway.
  */
 async function patchOrCommit(
   base: URL,

@@ -73,8 +73,8 @@ interface CallOptions {
 
 /**
  * Calls a route of the node's HTTP API, and returns the JSON response. The response must have the fields in
- * `shape`, which detects a server that is not a Jangada node. List only fields that all Jangada releases
- * return. Throws `JangadaError` on failure.
+ * `shape`, which detects a server that is not a Jangada node. List only fields that the previous
+ * release returns too. Throws `JangadaError` on failure.
  */
 export async function call<Body extends object>(
   base: URL,

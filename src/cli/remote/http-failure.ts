@@ -3,7 +3,6 @@
  */
 
 import {
-  hasCode,
   NEVER_ARRIVED,
   problemIn,
   RETRYABLE_STATUSES,
@@ -85,40 +84,6 @@ export async function failureOfResponse(
 
 /** A node without a leader adds this to the errors of many routes, but only a few commands can follow it. */
 const LOCAL_READ_ADVICE = ", or ask for ?consistency=local";
-
-/**
- * The routes that older nodes lack, each with the feature name to use in error messages. The first match
- * wins.
- */
-const LATER_ROUTES: readonly (readonly [path: RegExp, feature: string])[] = [
-  [/^access\/deny/, "deny rules"],
-  [/^consumers/, "consumers"],
-  [/^delayed\/all/, "`delayed clear`"],
-  [/^delayed/, "delays"],
-  [/^presence/, "presence"],
-  [/^retention/, "retention rules"],
-  [/^schemas/, "schemas"],
-  [/^(topic\/|topics\/[^/]+\/)?series/, "series"],
-  [/^tickets/, "tickets"],
-];
-
-export function missingFeature({ origin }: URL, feature: string): ClientFailure {
-  return new ClientFailure(
-    "not_found",
-    `the node at ${origin} has no ${feature}: upgrade it, or check --url`,
-  );
-}
-
-/**
- * Replaces a `not_found` error with advice to upgrade, if `path` is a route that older nodes lack. Other
- * failures are returned unchanged.
- */
-export function withUpgradeAdvice(failure: unknown, base: URL, path: string): unknown {
-  if (!hasCode(failure, "not_found")) return failure;
-  const feature = LATER_ROUTES.find(([pattern]) => pattern.test(path))?.[1];
-  if (feature !== undefined) return missingFeature(base, feature);
-  return /^(access|damage|erasure|retained)/.test(path) ? missingFeature(base, `/${path}`) : failure;
-}
 
 /**
  * Replacements that turn the headers, query parameters and routes in a node's error messages into their CLI

@@ -1,5 +1,6 @@
 /** Sends `@jangada/client` requests over `node:http`, with the command's credentials and TLS options. */
 
+import { hasCode } from "../../../clients/js/src/base/errors.js";
 import { retrying } from "../../../clients/js/src/base/retry.js";
 import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/base/warnings.js";
 import {
@@ -16,7 +17,7 @@ import { ClientFailure } from "../base/failure.js";
 import { note, noteWarning } from "../base/output.js";
 import { clientTls } from "../tls/client-tls.js";
 import { credentialsFor } from "./credentials.js";
-import { connectionFailure, failureOfResponse, retryWaitMs, withUpgradeAdvice } from "./http-failure.js";
+import { connectionFailure, failureOfResponse, retryWaitMs } from "./http-failure.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /**
@@ -99,7 +100,12 @@ export async function open(base: URL, request: NodeRequest): Promise<HttpRespons
     const other = withoutSlashes(path);
     if (other !== path && failure instanceof ClientFailure && ESCAPED_SLASH_ERRORS.test(failure.code))
       return await open(base, { ...request, path: other });
-    throw withUpgradeAdvice(failure, base, path);
+    if (!hasCode(failure, "not_found")) throw failure;
+    const route = path.replace(/\?.*/, "");
+    throw new ClientFailure(
+      "not_found",
+      `the node at ${base.origin} has no /${route}: upgrade it, or check --url`,
+    );
   }
 }
 

@@ -9,32 +9,17 @@ import { ClientFailure } from "../base/failure.js";
 import { call, consistencyOf } from "./api.js";
 import { open, withRetryAfter } from "./http.js";
 
-/**
- * Returns `null` for a `not_found` error, which means that an older node lacks the route. Rethrows other
- * errors.
- */
-export function nullIfNotFound(failure: unknown): null {
-  if (hasCode(failure, "not_found")) return null;
-  throw failure;
-}
-
-/**
- * Returns the response of `GET /node`, or an empty object if the node is too old or the user lacks
- * permission.
- */
+/** Returns the response of `GET /node`, or an empty object if the user lacks permission. */
 export function nodeFacts(base: URL): Promise<Partial<Wire.Node>> {
   return call<Wire.Node>(base, "GET node").catch((failure: unknown) => {
-    if (hasCode(failure, "not_found", "login_required", "not_authorized")) return {};
+    if (hasCode(failure, "login_required", "not_authorized")) return {};
     throw failure;
   });
 }
 
-/**
- * Returns whether the node accepts all clients without authentication. A release that predates authentication
- * counts as open.
- */
+/** Returns whether the node accepts all clients without authentication. */
 export async function isOpen(base: URL): Promise<boolean> {
-  return (await call<Wire.Identity>(base, "GET login").catch(nullIfNotFound))?.open !== false;
+  return (await call<Wire.Identity>(base, "GET login", { open: "boolean" })).open;
 }
 
 /**

@@ -14,7 +14,6 @@ import {
   STREAM_TYPES,
   startOf,
   streamParser,
-  ticketFailure,
 } from "../../../clients/js/src/streams/read-stream.js";
 import {
   type Cursor,
@@ -24,8 +23,6 @@ import {
   type StreamItem,
 } from "../../../clients/js/src/streams/stream-item.js";
 import {
-  APPLIED_HEADER,
-  checkApplied,
   NO_LONGER_KEPT,
   type StreamOptions,
   streamQuery,
@@ -86,10 +83,7 @@ export async function followStream(
         hasResponded = true;
       },
       onLost(attempt, failure) {
-        // Retry an `unsupported` error if this subscription has connected before. During a rolling upgrade, a
-        // proxy may have sent this attempt to an old node, and may send the next to an upgraded one.
-        const isOneOld = hasResponded && failure?.code === "unsupported";
-        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasResponded)) throw failure;
+        if (failure !== undefined && !isWorthRetrying(failure, hasResponded)) throw failure;
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
         onDrop(reason ?? "the node ended the stream", lossless);
         return retryWaitMs(attempt + 1, failure?.retryAfterMs);
@@ -140,11 +134,8 @@ async function* connection(
       headers,
       signal: over.signal,
       responseMsMax: SILENCE_MS_MAX,
-    }).catch((failure: unknown) => {
-      throw "ticket" in route.query ? ticketFailure(failure) : failure;
     });
     if (head.statusCode === STREAM_ENDED_STATUS) return yield { kind: "end" };
-    checkApplied(query, head.headers[APPLIED_HEADER]?.toString());
     yield {
       kind: "open",
       id: startOf({ retained }, cursor, head.headers[POSITION_HEADER]?.toString()),

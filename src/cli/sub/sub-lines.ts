@@ -3,7 +3,6 @@
  * placeholders.
  */
 
-import { eventOf } from "../../../clients/js/src/messages/message.js";
 import { withoutColours } from "../../../common/ansi.js";
 import { describePublisher } from "../../../common/publisher-text.js";
 import { ConfigError } from "../../base/errors.js";
@@ -23,7 +22,7 @@ const LETTERS: Letters = {
   o: ["offset in the topic", ({ offset }) => offset ?? ""],
   i: ["event id", ({ id }) => id ?? ""],
   I: ["time", ({ timestamp }) => new Date(Number(timestamp)).toISOString()],
-  e: ["event name", (record) => eventOf(record) ?? ""],
+  e: ["event name", (record) => record.event ?? ""],
   C: ["content type", ({ contentType }) => contentType ?? ""],
 };
 
@@ -87,7 +86,7 @@ const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
  * programs parse.
  */
 function harmlessPayloadLine(record: PrintedRecord): string {
-  const event = eventOf(record);
+  const event = record.event;
   const name = event === undefined ? "" : `[${oneLine(event)}] `;
   const payload = withoutColours(bytesOf(record).toString()).replace(TERMINAL_CONTROLS, "\u{fffd}");
   if (record.publisher === undefined) return `${name}${payload}\n`;

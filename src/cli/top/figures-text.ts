@@ -1,28 +1,19 @@
 /** Formats the figures of `jangada top`: the cluster's totals, and then those of the responding node. */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
-import { type MetricsSample, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
+import { type MetricsSample, quantileOf, sumOf } from "../../../clients/metrics-sample.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 
 type Row = readonly [name: string, ...values: string[]];
 
 const NAME_WIDTH = 16;
 
-/**
- * `before` and `now` are two samples of the node's metrics. A node that is too old to have an overview cannot
- * report the cluster's traffic, so its own is shown instead.
- */
-export function figuresText(
-  overview: Wire.Overview | null,
-  before: MetricsSample,
-  now: MetricsSample,
-): string {
+/** `before` and `now` are two samples of the node's metrics. */
+export function figuresText(overview: Wire.Overview, before: MetricsSample, now: MetricsSample): string {
   const isEdge = now.sums.has("jangada_edge_has_member");
   const heading = isEdge ? "at this edge" : "at this node";
   const own = nodeRows(before, now).filter(([name]) => !isEdge || (name !== "disk" && name !== "kept"));
   const sessions: Row = ["sessions", formatNumber(sumOf(now, "jangada_sessions"))];
-  if (overview === null)
-    return section(heading, [...trafficRows(nodeTraffic(before, now)), sessions, ...own]);
   return (
     section("in the cluster", [...trafficRows(clusterTraffic(overview)), sessions]) + section(heading, own)
   );
@@ -35,7 +26,7 @@ function section(heading: string, rows: readonly Row[]): string {
 
 type Traffic = Pick<Wire.OverviewPoint, "published" | "messagesOut" | "clients" | "refused">;
 
-function clusterTraffic({ now, nodes, edges = [] }: Wire.Overview): Traffic {
+function clusterTraffic({ now, nodes, edges }: Wire.Overview): Traffic {
   const sum = (figure: keyof Traffic): number =>
     [...nodes, ...edges].reduce((total, node) => total + (node.now?.[figure] ?? 0), 0);
   // Every node applies every publish, so its own `published` already covers the cluster.
@@ -44,15 +35,6 @@ function clusterTraffic({ now, nodes, edges = [] }: Wire.Overview): Traffic {
     messagesOut: sum("messagesOut"),
     clients: sum("clients"),
     refused: sum("refused"),
-  };
-}
-
-function nodeTraffic(before: MetricsSample, now: MetricsSample): Traffic {
-  return {
-    published: rateOf(before, now, "jangada_messages_received_total"),
-    messagesOut: rateOf(before, now, "jangada_messages_delivered_total"),
-    clients: sumOf(now, "jangada_connections"),
-    refused: rateOf(before, now, "jangada_refused_total"),
   };
 }
 

@@ -27,7 +27,7 @@ export function problemsText({ problems, nodes }: Wire.Overview): string {
   const silent = nodes.filter(({ alive, now }) => alive && now === null);
   const lines = [
     ...(problems.length === 0 ? ["no problems"] : problems.flatMap(linesOf)),
-    ...silent.map(({ id }) => `node ${id} is left out: it is busy, starting or of an older release`),
+    ...silent.map(({ id }) => `node ${id} is left out: it is busy or starting`),
   ];
   return `${lines.map(oneLine).join("\n")}\n\n`;
 }
@@ -54,8 +54,7 @@ export function topicTable(topics: Wire.Overview["topics"]): string {
   );
 }
 
-/** Formats the consumers as a table. The list defaults to empty, because an older node does not report it. */
-export function consumerTable(consumers: Wire.Overview["consumers"] = []): string {
+export function consumerTable(consumers: Wire.Overview["consumers"]): string {
   return table(
     ["lag", "open", "dead", "state", "consumer"],
     consumers.map(({ name, state, open, dead, ...lag }) => [

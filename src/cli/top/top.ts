@@ -9,7 +9,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { oneLine, print } from "../base/output.js";
 import { edgeTable, leaderLine, memberTable } from "../cluster.js";
 import { call } from "../remote/api.js";
-import { clusterOf, metricsOf, nullIfNotFound } from "../remote/node-facts.js";
+import { clusterOf, metricsOf } from "../remote/node-facts.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { figuresText } from "./figures-text.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
@@ -58,12 +58,9 @@ ${optionsHelp(options)}`,
   },
 };
 
-/** Fetches the cluster overview, or returns `null` if the node is too old to have that route. */
-function overviewOf(base: URL): Promise<Wire.Overview | null> {
+function overviewOf(base: URL): Promise<Wire.Overview> {
   const shape = { problems: "array", nodes: "array", topics: "array", publishers: "array" } as const;
-  return call<Wire.Overview>(base, "GET overview", shape, { query: { since: Date.now() } }).catch(
-    nullIfNotFound,
-  );
+  return call<Wire.Overview>(base, "GET overview", shape, { query: { since: Date.now() } });
 }
 
 async function screenText(
@@ -74,10 +71,10 @@ async function screenText(
 ): Promise<string> {
   const group = await clusterOf(base, true);
   const overview = await overviewOf(base);
-  const problems = overview === null ? "" : problemsText(overview);
+  const problems = problemsText(overview);
   const tolerance = group.tolerance === undefined ? "" : `${oneLine(group.tolerance.summary)}\n`;
-  const clients = clientTable(overview?.[LISTS[sort]].slice(0, rows) ?? []);
-  const topics = topicTable(overview?.topics.slice(0, rows) ?? []);
-  const consumers = consumerTable(overview?.consumers?.slice(0, rows));
+  const clients = clientTable(overview[LISTS[sort]].slice(0, rows));
+  const topics = topicTable(overview.topics.slice(0, rows));
+  const consumers = consumerTable(overview.consumers.slice(0, rows));
   return `${leaderLine(group)}\n${tolerance}\n${problems}${figuresText(overview, before, now)}${clients}${topics}${consumers}${memberTable(group, group.nodeId === group.leaderId)}${edgeTable(group)}`;
 }

@@ -67,7 +67,7 @@ export class StreamProgress {
 
   /**
    * Returns whether a message lies after the start and the date of a filter that matches it. The node has
-   * normally ensured that, but not if the date is still ahead of it, or if it runs release 1.0.0.
+   * normally ensured that, but not if the date is still ahead of it.
    */
   allows(id: string, topic: string, timestamp: number): boolean {
     if (timestamp < this.#sinceMs) return false;

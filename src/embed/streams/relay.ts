@@ -2,7 +2,6 @@
  * Passes a node's event stream on to one SSE client, only as fast as that client reads. Each event gets a
  * signed id. Messages are parsed only if the app's options require it.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { type Jangada, TopicMessage } from "jangada";
 import type { RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.js";
 import { sendConflated } from "./conflation.js";
@@ -14,10 +13,11 @@ import {
   payloadEvent,
   publicRecords,
 } from "./events.js";
-import { isJangadaError, isTransientFailure } from "./failures.js";
+import { isJangadaError } from "./failures.js";
 import { checkPublisher, checkStarts, dateMsOf } from "./options.js";
 import type { EventStreamOutlet } from "./outlet.js";
 import { StreamProgress } from "./progress.js";
+import { keepForwarding } from "./reconnect.js";
 import { signMessages } from "./sign-messages.js";
 import type { SignedIds } from "./signed-ids.js";
 import { freshStart, resumedStart, type StartParts, type StreamStart } from "./start.js";
@@ -25,8 +25,6 @@ import { eventsIn, openUpstream, wholeEvents } from "./upstream.js";
 
 /** The field with which a node ends a stream to test whether the client that holds a presence reconnects. */
 export const RENEWAL = "retry: 250\n";
-/** The longest pause before reconnecting to a node. It is random, so that streams do not all come at once. */
-export const RECONNECT_MS_MAX = 1_000;
 /** Matches the beginning of a message's event. A retained message has no id. */
 const MESSAGE = /^(?:id: (.+)\n)?data: /;
 
@@ -66,9 +64,8 @@ export async function relay(parts: RelayParts, lastId: string | undefined): Prom
         { reason: failure.message },
         "streams start again, because the broker has lost their position",
       );
-    // Start again if the id is from another cluster, or if the nodes are too old to resume changed filters.
-    const isUnusable = isJangadaError(failure, "invalid_cursor") || isJangadaError(failure, "unsupported");
-    if (!start.isResumed || !isUnusable) throw failure;
+    // Start again if the id is from another cluster.
+    if (!start.isResumed || !isJangadaError(failure, "invalid_cursor")) throw failure;
     await new Relay(parts, await freshStart(parts, "unknown_id")).run();
   }
 }
@@ -114,35 +111,23 @@ class Relay {
       if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve));
       return;
     }
-    const onRetry = ({ message }: Error): void => {
-      onAway(message);
-      this.#flush();
-    };
-    for (;;) {
-      const stream = await openUpstream(raw, this.#progress, { options, reconnects, signal, onRetry });
-      const reason = await this.#forward(stream);
-      if (this.#isOver || signal.aborted) return;
-      stream.failOver();
-      onAway(reason);
-      await sleep(Math.random() * RECONNECT_MS_MAX, undefined, { signal });
-    }
+    await keepForwarding({
+      open: (onRetry) => openUpstream(raw, this.#progress, { options, reconnects, signal, onRetry }),
+      forward: (stream) => this.#forward(stream),
+      isOver: () => this.#isOver,
+      flush: () => this.#flush(),
+      onAway,
+      signal,
+    });
   }
 
-  /** Passes on the events of one connection to a node, and returns why that connection ended. */
-  async #forward(stream: RawStream): Promise<string> {
+  /** Passes on the events of one connection to a node. */
+  async #forward(stream: RawStream): Promise<void> {
     const texts = wholeEvents(stream.chunks);
-    try {
-      if (stream.hasEnded) this.#takeNotice("event: end");
-      this.#flush();
-      if (this.#parts.options.latest === undefined) for await (const text of texts) await this.#send(text);
-      else await sendConflated(texts, (text) => this.#send(text));
-      return "the node ended the stream";
-    } catch (failure) {
-      if (!isTransientFailure(failure)) throw failure;
-      return failure.message;
-    } finally {
-      stream.close();
-    }
+    if (stream.hasEnded) this.#takeNotice("event: end");
+    this.#flush();
+    if (this.#parts.options.latest === undefined) for await (const text of texts) await this.#send(text);
+    else await sendConflated(texts, (text) => this.#send(text));
   }
 
   /** Passes on whole events. If it returns a promise, the next events must wait for it. */

@@ -2,8 +2,8 @@
  * Signs the SSE event ids that an app sends to browsers. The broker's own ids are guessable, so a browser
  * could otherwise forge a `Last-Event-ID` and read older messages than the app allows.
  *
- * An id begins with a cursor, which is the broker's event id. The simple form is `CURSOR.SIGNATURE`, as in
- * release 1.0.0. It is valid for one HTTP route and exactly one set of filters.
+ * An id begins with a cursor, which is the broker's event id. The simple form is `CURSOR.SIGNATURE`. It is valid
+ * for one HTTP route and exactly one set of filters.
  *
  * With the option `user` or a filter's own `since`, an id is `CURSOR.TOKEN`, and the cursor is not signed.
  * The token states which filters the stream had and the lower bound of each, so one token serves many events.

@@ -3,18 +3,15 @@ import { type Jangada, JangadaError } from "jangada";
 import type { RawRequest, RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.js";
 import { agentFor } from "../../base/runtime/http-request.js";
 import { fetchWith } from "../direct-fetch.js";
-import { isJangadaError } from "./failures.js";
 import { withoutSuffixes } from "./id-order.js";
 import type { StreamProgress } from "./progress.js";
 import { RETAINED_TO_COME } from "./start.js";
 import type { StreamOptions } from "./types.js";
 
-/** The number of filters that a node of any release accepts in a URL. */
+/** The number of filters that a node accepts in a URL. */
 const URL_FILTERS_MAX = 64;
 /** The size of the filters that fit into a proxy's usual 8 KiB request line, even if each byte is escaped. */
 const URL_FILTER_BYTES_MAX = 2_000;
-/** The earliest plausible date in Unix milliseconds. Smaller numbers are probably seconds. */
-const DATE_MS_MIN = 1e11;
 /** The maximum size of an event. It fits the largest possible payload with worst-case JSON escaping. */
 const EVENT_BYTES_MAX = 64 * 1024 * 1024;
 const EVENT_END = "\n\n";
@@ -58,37 +55,30 @@ export async function openUpstream(
   const common = { signal, onRetry, fetch: STREAM_FETCH };
   const topic = filters.map((filter) => filter.topic);
   const retained = cursor.includes(RETAINED_TO_COME);
-  const get = (): Promise<RawStream> =>
-    raw.open({ ...common, method: "GET", headers: { accept }, query: { ...query, topic, retained } });
   const first = withoutSuffixes(cursor);
   const isUniform = filters.every(
     (it) => it.after === first && it.sinceMs === undefined && it.needsRetained === retained,
   );
-  const areFew = filters.length <= URL_FILTERS_MAX;
-  if (isUniform && fitsUrl(topic)) return await get();
+  if (isUniform && fitsUrl(topic))
+    return await raw.open({
+      ...common,
+      method: "GET",
+      headers: { accept },
+      query: { ...query, topic, retained },
+    });
   const topics = filters.map(({ topic, after, since, sinceMs, needsRetained }) => ({
     topic,
     ...(after !== first && { from: after }),
     ...(sinceMs !== undefined && { since: typeof since === "string" ? since : String(sinceMs) }),
     ...(options.retained && { retained: needsRetained }),
   }));
-  try {
-    return await raw.open({
-      ...common,
-      method: "POST",
-      headers: { accept, "content-type": "application/json" },
-      query: { ...query, retained: Boolean(options.retained) },
-      body: JSON.stringify({ topics }),
-    });
-  } catch (failure) {
-    // A node of release 1.0.0 starts all filters at the cursor, and the app omits what is too early. That
-    // could omit a retained or final message, so such streams need a newer node.
-    const isFilterable = isUniform || !(options.retained || options.until);
-    // Such a node does not see the dates either, so it cannot reject one in seconds, which hides nothing.
-    const arePlausible = filters.every(({ sinceMs }) => !sinceMs || sinceMs >= DATE_MS_MIN);
-    if (isJangadaError(failure, "unsupported") && areFew && isFilterable && arePlausible) return await get();
-    throw failure;
-  }
+  return await raw.open({
+    ...common,
+    method: "POST",
+    headers: { accept, "content-type": "application/json" },
+    query: { ...query, retained: Boolean(options.retained) },
+    body: JSON.stringify({ topics }),
+  });
 }
 
 /**

@@ -2,12 +2,11 @@
  * Passes a node's watch on to one SSE client, only as fast as that client reads. The events have no ids, because
  * every connection begins with all values.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { TopicMessage } from "jangada";
 import { eventText, hasSecretRecord, parseRecord, publicRecords } from "./events.js";
-import { isTransientFailure } from "./failures.js";
 import { checkWatch } from "./options.js";
-import { RECONNECT_MS_MAX, RENEWAL, type RelayParts } from "./relay.js";
+import { keepForwarding } from "./reconnect.js";
+import { RENEWAL, type RelayParts } from "./relay.js";
 import { acceptHeader, eventsIn, fitsUrl, STREAM_FETCH, wholeEvents } from "./upstream.js";
 
 type Parts = Omit<RelayParts, "client" | "ids" | "order">;
@@ -38,26 +37,20 @@ export async function relayWatch(parts: Parts): Promise<void> {
         query,
         body: JSON.stringify({ topics }),
       };
-  const onRetry = ({ message }: Error): void => {
-    onAway(message);
-    outlet.write("");
-  };
-  for (;;) {
-    const stream = await raw.open({ ...request, signal, onRetry, fetch: STREAM_FETCH });
-    let reason = "the node ended the stream";
-    try {
-      for await (const text of wholeEvents(stream.chunks)) if (!(await forward(parts, text))) return;
-    } catch (failure) {
-      if (!isTransientFailure(failure)) throw failure;
-      reason = failure.message;
-    } finally {
-      stream.close();
-    }
-    if (signal.aborted) return;
-    stream.failOver();
-    onAway(reason);
-    await sleep(Math.random() * RECONNECT_MS_MAX, undefined, { signal });
-  }
+  let goesOn = true;
+  await keepForwarding({
+    open: (onRetry) => raw.open({ ...request, signal, onRetry, fetch: STREAM_FETCH }),
+    async forward(stream) {
+      for await (const text of wholeEvents(stream.chunks)) {
+        goesOn = await forward(parts, text);
+        if (!goesOn) return;
+      }
+    },
+    isOver: () => !goesOn,
+    flush: () => outlet.write(""),
+    onAway,
+    signal,
+  });
 }
 
 /** Writes whole events. Returns false if the node ends the stream to test whether the client reconnects. */

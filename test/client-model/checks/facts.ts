@@ -72,7 +72,6 @@ export function cannotShareRequest(call: Call, atMs: number, history: History): 
   const isInAtomicBatch = (it: Call): boolean =>
     mayBeAtomic && it.attempts.some(({ form }) => form === "atomic");
   return (
-    program.isOldNode ||
     (program.credentials === "fetch" && isClosing) ||
     (program.isPage && exceedsKeepalive(pending)) ||
     queue.some(

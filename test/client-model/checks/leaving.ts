@@ -18,13 +18,10 @@ export function checkLeaving(history: History, report: Report): void {
     const hasToken = call.tokenAtMs <= atMs && token?.expiredAtMs === NEVER;
     const hasEnded = failure !== undefined && failure.code !== "client_closed";
     if (call.stored.length > 0 || !hasToken || hasEnded || isBad(call, history)) continue;
-    // A page that is gone cannot see that a 1.0.0 node has refused its last batch, which the manual names as a limit.
-    const isInLastBatch = call.attempts.some(({ isLeaving, form }) => isLeaving && form !== "single");
-    if (isGone && program.isOldNode && isInLastBatch) continue;
     const lastChanceMs = isGone ? atMs : call.settledAtMs;
     if (step.ordered === true && [atMs, lastChanceMs].some((ms) => cannotShareRequest(call, ms, history)))
       continue;
-    const rule = `leaving/${isGone ? "pagehide" : "close"}${program.isOldNode ? "/old-node" : ""}`;
+    const rule = `leaving/${isGone ? "pagehide" : "close"}`;
     report(rule, `#${id} is not stored`);
   }
 }

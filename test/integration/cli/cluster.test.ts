@@ -15,6 +15,7 @@ const GROUP = {
     { id: "2", role: "voter", peer: "[::1]:7002", alive: true, matchIndex: 1_190 },
     { id: "13", role: "learner", peer: "node-13\n.example:7003", alive: false, matchIndex: 4 },
   ],
+  edges: [],
 };
 
 describe("cluster status", () => {

@@ -111,12 +111,9 @@ it("repeating a delayed pub restarts the delay, unless it has an idempotency key
   await expect(say("topics show lamp/off")).rejects.toMatchObject({ code: "topic_not_found" });
 });
 
-it.each([
-  ["delayed ls", "has no delays: upgrade it"],
-  ["consumer ls", "has no consumers: upgrade it"],
-])("%s against an older node fails with the cause and posts nothing", async (line, cause) => {
+it("a command whose route the node lacks fails with the cause and posts nothing", async () => {
   const old = await node((_, response) => problem(response, 404, "not_found", "nothing is here"));
-  const outcome = await run([...line.split(" "), "--url", old.url]);
-  expect(outcome).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
+  const outcome = await run(["schema", "ls", "--url", old.url]);
+  expect(outcome).toMatchObject({ code: 1, stderr: expect.stringContaining("has no /schemas: upgrade it") });
   expect(old.seen.filter(({ method }) => method === "POST")).toEqual([]);
 });

@@ -11,7 +11,6 @@ import { ask } from "../http/access/closed-host.js";
 import { ALL_COMMANDS } from "./commands.js";
 import { jangada, type Said } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
-import { json, node } from "./support.js";
 
 let broker: TestNode;
 let password: string;
@@ -158,17 +157,4 @@ it("below cluster version 11, every way to change deny rules is refused, and an 
       detail: expect.stringContaining("deny rules need cluster version 11, and the cluster is at 10"),
     });
   expect((await ask(older.url, "PUT /access", {}, { ...document, deny: [] })).json.changes).toEqual([]);
-});
-
-it("against a release without deny rules, deny says so and user show still works", async () => {
-  const { url } = await node((request, response) => {
-    if (request.url.includes("access/deny"))
-      return json(response, 404, { code: "not_found", detail: "no route" });
-    const users = [{ name: "ana", hasPassword: true, groups: [], blocked: false }];
-    json(response, 200, { users, next: null, grants: [], limits: [] });
-  });
-  await expect(jangada("deny ana read a", { JANGADA_URL: url })).rejects.toThrow(
-    "has no deny rules: upgrade it",
-  );
-  expect((await jangada("user show ana", { JANGADA_URL: url })).out).toContain("name: ana");
 });

@@ -60,27 +60,21 @@ interface Responses {
   readonly cluster?: object;
   readonly facts?: object;
   readonly metrics?: string;
-  readonly isOldRelease?: boolean;
   /** The problems that the mock node lists in its overview. With `null`, it refuses the overview request. */
   readonly problems?: readonly object[] | null;
 }
 
-async function doctorAt({
-  cluster,
-  facts,
-  metrics,
-  isOldRelease,
-  problems = [],
-}: Responses): Promise<string> {
-  const tolerance = isOldRelease ? undefined : { failures: 1, summary: "Summary." };
+async function doctorAt({ cluster, facts, metrics, problems = [] }: Responses): Promise<string> {
+  const tolerance = { failures: 1, summary: "Summary." };
   const { url } = await node((request, response) => {
     const path = request.url?.split("?")[0];
     if (path === "/metrics") response.end(metrics);
     else if (path === "/overview" && problems === null) problem(response, 403, "not_authorized", "no grant");
     else if (path === "/overview") json(response, 200, { problems, tolerance });
+    else if (path === "/login") json(response, 200, { open: true });
     else if (path !== "/node") json(response, 200, { ...WELL, ...cluster });
     else if (facts !== undefined) json(response, 200, facts);
-    else problem(response, 404, "not_found", "an older build");
+    else problem(response, 403, "not_authorized", "no grant");
   });
   return (await examineNode(new URL(url))).map(({ verdict, text }) => `${verdict} ${text}\n`).join("");
 }
@@ -109,13 +103,10 @@ it.each<[string, Responses, RegExp]>([
   expect((await doctorAt(responses)).replace(/^good .*\n/gm, "")).toMatch(expected);
 });
 
-it("doctor prints how many members may fail, or warns that an older node does not report this", async () => {
+it("doctor prints how many members may fail", async () => {
   expect(await doctorAt({})).toContain("good node 1 leads. Summary.\n");
   const atRisk = await doctorAt({ problems: [listed("critical", "quorum_at_risk")] });
   expect(atRisk).toContain("bad node 1 leads. Summary.\n");
-  expect(await doctorAt({ isOldRelease: true })).toMatch(
-    /^good node 1 leads, voters in reach: 3 of 3$.*^warning this release does not report/ms,
-  );
 });
 
 it("doctor lists file descriptor usage as good only if the examined node reports no problem with it", async () => {

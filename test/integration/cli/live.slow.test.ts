@@ -1,9 +1,9 @@
-/** Tests the CLI's options for replay, event names, ending a stream, presence and tickets, on a real node and a mock of an older release. */
+/** Tests the CLI's options for replay, event names, ending a stream, presence and tickets. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { linesAs } from "../../../src/cli/sub/sub-lines.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
-import { node, outcomeOf, problem, run, saying, start } from "./support.js";
+import { outcomeOf, run, saying, start } from "./support.js";
 
 let broker: TestNode;
 let admin: Admin;
@@ -80,22 +80,6 @@ it("a user without permission to read the presence list can still chat", async (
   onTestFinished(() => void chat.kill("SIGKILL"));
   chat.stdin.write("/who\nhello\n");
   expect(await saying(chat.stdout, "eva: hello")).toContain("the list needs permission to read");
-});
-
-it.each([
-  ["sub t --last 1", 'unsupported: the node is too old for "last"'],
-  ["ticket t", "has no tickets: upgrade it"],
-])("%s against an older node exits 1 and names the cause", async (line, said) => {
-  const old = await node(({ url }, response) => {
-    if (url.includes("stream")) response.writeHead(200).write(":\n\n");
-    else problem(response, 404, "not_found", "no such route");
-  });
-  const { code, stderr } = await run([...line.split(" "), "--url", old.url]);
-  expect({ code, stderr, requests: old.seen.length }).toEqual({
-    code: 1,
-    stderr: expect.stringContaining(said),
-    requests: 1,
-  });
 });
 
 it.each([

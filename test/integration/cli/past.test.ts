@@ -1,10 +1,9 @@
-/** Tests the commands `history`, `series` and `retention` against a real node, and against a mock of an older release. */
+/** Tests the commands `history`, `series` and `retention` against a real node. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { read } from "../clients/reading.js";
 import { jangada, run } from "./in-process.js";
-import { json, node, problem } from "./support.js";
 
 let broker: TestNode;
 let client: Jangada;
@@ -73,30 +72,12 @@ it("series --meter and --max-increase correct a counter's total, and the warning
   expect(corrected.notes).toContain("more than --max-increase 2.5 are not counted (1)");
 });
 
-it("a counter's options fail with `unsupported` when an older node ignores them", async () => {
-  const { url } = await node((_request, response) =>
-    json(response, 200, { stepMs: 1, kind: "counter", points: [], series: [], skipped: 0 }),
-  );
-  const older = new Jangada(url);
-  await expect(older.series("a", { kind: "counter", meter: "net" })).rejects.toThrow('too old for "meter"');
-  await expect(older.seriesList("a", { kind: "counter", maxIncrease: 5 })).rejects.toThrow('"maxIncrease"');
-});
-
 it("series --closed end counts a meter reading taken at the start of 1 April toward March", async () => {
   await client.publishBatch("c/2", ['{"at":"2026-03-01","kWh":100}', '{"at":"2026-04-01","kWh":130}']);
   const csv = await out(
     "series c/2 --field kWh --time at --kind counter --step 1mo --zone UTC --closed end --csv",
   );
   expect(csv).toMatch(/\n2026-03-01T.*,30,false\n/);
-});
-
-it("asking for a counter series fails with `unsupported` when an older node ignores the `kind` option", async () => {
-  const { url } = await node((_request, response) =>
-    json(response, 200, { stepMs: 1, points: [], skipped: 0 }),
-  );
-  await expect(new Jangada(url).series("a", { kind: "counter" })).rejects.toMatchObject({
-    code: "unsupported",
-  });
 });
 
 it("retention set --dry-run previews what a rule would remove, and topics show names the rule in force", async () => {
@@ -117,24 +98,4 @@ it("retention set --dry-run previews what a rule would remove, and topics show n
   expect(await out("completion zsh -- 'jangada retention rm '")).toBe("r/#\n");
   expect(JSON.parse(await out("retention rm 'r/#' --json"))).toMatchObject({ previous: { age: "30d" } });
   await expect(out("retention set r/1")).rejects.toThrow("needs --age, --bytes or --last");
-});
-
-it("against an older node, history --before, series and retention fail as unsupported and print no messages", async () => {
-  const record = { id: "9-0-abcd", topic: "a", offset: 0, timestamp: 1, payload: "too new" };
-  const { url } = await node((request, response) =>
-    request.url.includes("/messages")
-      ? json(response, 200, { messages: [record], next: null })
-      : problem(response, 404, "not_found", "no such route"),
-  );
-  const old = new Jangada(url);
-  for (const call of [
-    () => old.history("a", { before: "1h" }).next(),
-    () => old.series("a"),
-    () => old.retention.list(),
-  ])
-    await expect(call()).rejects.toMatchObject({ code: "unsupported" });
-  for (const line of ["history a --before 1h", "series a", "retention ls"]) {
-    const { code, stdout, stderr } = await run([...line.split(" "), "--url", url]);
-    expect([code, String(stdout), stderr]).toEqual([1, "", expect.stringContaining("upgrade")]);
-  }
 });

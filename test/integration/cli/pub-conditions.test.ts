@@ -3,7 +3,6 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { balancer, losingFirstAnswers } from "../clients/balancer.js";
 import { jangada } from "./in-process.js";
-import { node, problem } from "./support.js";
 
 let broker: TestNode;
 beforeAll(async () => {
@@ -56,13 +55,4 @@ it.each([
   ["--zone UTC", "only with --cron"],
 ])("pub %s is refused with advice", (flags, advice) =>
   expect(out(`pub a x ${flags}`)).rejects.toThrow(advice),
-);
-
-it.each(["--retain --if-absent", "--patch", "--every 1h --key k"])(
-  "pub %s against an older node fails without publishing",
-  async (flags) => {
-    const old = await node((_, response) => problem(response, 404, "not_found", "no such route"));
-    await expect(out(`pub a {} ${flags}`, old.url)).rejects.toThrow("upgrade all nodes");
-    expect(old.seen.filter(({ url }) => url.includes("/messages"))).toEqual([]);
-  },
 );

@@ -98,11 +98,9 @@ describe("pub --records", () => {
     },
   );
 
-  it("against an older node, publishes one record per request, with deterministic idempotency keys", async () => {
+  it("behind a proxy that blocks batches, publishes one record per request, with deterministic idempotency keys", async () => {
     const { url, seen } = await node((_request, response, number) =>
-      number === 1
-        ? json(response, 404, { code: "not_found" })
-        : json(response, 201, { id: `${number - 1}` }),
+      number === 1 ? json(response, 404, {}) : json(response, 201, { id: `${number - 1}` }),
     );
     const input = '{"payload":"a","id":"9","retain":true}\n\n{"payloadBase64":"AP8="}\n';
     const { stdout } = await run(["pub", "t", "--records", "--key", "k", "--url", url], { input });

@@ -45,7 +45,7 @@ it("request prints the reply of an MQTT device", async () => {
 it.each([
   [424, "no_reply", "no_reply: "],
   [504, "outcome_unknown", "it was not repeated"],
-  [404, "not_found", "upgrade all nodes"],
+  [404, "not_found", "upgrade it, or check --url"],
 ])("request is not retried after %d %s", async (status, code, said) => {
   const { url, seen } = await node((_, response) => problem(response, status, code, "no"));
   expect(await run(["request", "a/b", "x", "--url", url])).toMatchObject({

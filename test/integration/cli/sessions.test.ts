@@ -101,15 +101,6 @@ it("sessions rm with an empty client id fails with invalid_request", async () =>
   expect([code, stderr]).toEqual([1, expect.stringContaining("invalid_request: the client id is empty")]);
 });
 
-it("when an older node has no /session route, sessions rm retries with the client id in the path", async () => {
-  const { url, seen } = await node((_request, response, number) => {
-    if (number === 1) problem(response, 404, "not_found", "there is no such route");
-    else response.writeHead(204).end();
-  });
-  expect((await run(["sessions", "rm", "a/b", "--yes", "--url", url])).code).toBe(0);
-  expect(seen.map((request) => request.url)).toEqual(["/session?id=a%2Fb", "/sessions/a%2Fb"]);
-});
-
 it("sessions ls, show and rm work against a real node", async () => {
   const { url, mqttPort, close } = await startTestNode();
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${mqttPort}`, {

@@ -108,10 +108,21 @@ describe("topics create", () => {
 
 describe("show and delete", () => {
   it("show prints one field per line, with units for sizes and durations", async () => {
-    const { url, seen } = await node((_request, response) => json(response, 200, topic("a/b")));
+    const retentionInForce = {
+      rule: null,
+      age: "1h",
+      ageFrom: "topic",
+      last: null,
+      bytes: null,
+      nodeBytes: 2 ** 30,
+    };
+    const { url, seen } = await node((_request, response) =>
+      json(response, 200, { ...topic("a/b"), retentionInForce }),
+    );
     const { stdout } = await run(["topics", "show", "a/b", "--url", url]);
     expect(stdout.toString()).toBe(
-      "name: a/b\nmessages: 3\nbytes: 2KiB\ncreatedAt: 2023-11-14T22:13:20.000Z\nretention.age: 1h\nretention.bytes: null\n",
+      "name: a/b\nmessages: 3\nbytes: 2KiB\ncreatedAt: 2023-11-14T22:13:20.000Z\nretention.age: 1h\nretention.bytes: null\n" +
+        "retentionInForce.rule: none matches\nretentionInForce.age: 1h, from the topic's own retention\nretentionInForce.disk: shares the node's limit of 1GiB\n",
     );
     expect(seen[0]).toMatchObject({ method: "GET", url: "/topics/a%2Fb?topic=a%2Fb" });
   });

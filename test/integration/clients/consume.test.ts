@@ -128,11 +128,9 @@ describe("the consume loop", () => {
     expect(states).toEqual(["open", "lost", "open"]);
   });
 
-  it("throws for an unknown consumer, and for a node that does not support consumers", async () => {
+  it("throws for an unknown consumer", async () => {
     await expect(client.consume("missing").next()).rejects.toMatchObject({ code: "consumer_not_found" });
     await expect(client.consume("..").next()).rejects.toMatchObject({ code: "invalid_request" });
-    const old = await playNode(refused(404, "not_found"));
-    await expect(new Jangada(old.url).consume("a").next()).rejects.toThrow("has no consumers: upgrade it");
   });
 });
 

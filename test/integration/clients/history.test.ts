@@ -67,34 +67,25 @@ it.each([".c2lnbmF0dXJl-_12", "~retained~open.a.b", "~end"])(
 );
 
 describe("the history option notBefore", () => {
-  it.each(["applies", "ignores"])(
-    "excludes older messages from every kind of history range, when the node %s the parameter",
-    async (how) => {
-      const from = new Jangada(node.url, {
-        fetch(url, init) {
-          if (how === "ignores") url.searchParams.delete("notBefore");
-          return fetch(url, init);
-        },
-      });
-      const ranges = [
-        {},
-        { after: ids.a },
-        { since: 0 },
-        { after: ids.d },
-        { before: ids.e, last: 9 },
-        { before: ids.b },
-      ];
-      for (const notBefore of [joinedAt, new Date(joinedAt), new Date(joinedAt).toISOString()])
-        expect(await Promise.all(ranges.map((it) => read({ ...it, notBefore }, from)))).toEqual([
-          "cde",
-          "cde",
-          "cde",
-          "e",
-          "cd",
-          "",
-        ]);
-    },
-  );
+  it("excludes older messages from every kind of history range", async () => {
+    const ranges = [
+      {},
+      { after: ids.a },
+      { since: 0 },
+      { after: ids.d },
+      { before: ids.e, last: 9 },
+      { before: ids.b },
+    ];
+    for (const notBefore of [joinedAt, new Date(joinedAt), new Date(joinedAt).toISOString()])
+      expect(await Promise.all(ranges.map((it) => read({ ...it, notBefore })))).toEqual([
+        "cde",
+        "cde",
+        "cde",
+        "e",
+        "cd",
+        "",
+      ]);
+  });
 
   it.each(["/messages", "/topic/messages"])(
     "excludes older messages from the pages and paging links of %s",

@@ -195,38 +195,3 @@ describe("a stream ticket", () => {
     await expect(failure(() => "abc")).rejects.toMatchObject({ code: "invalid_request" });
   });
 });
-
-describe("an older node", () => {
-  const old: Deed = (request, response) => {
-    const { url = "" } = request;
-    if (url.includes("ticket="))
-      answer(400, { code: "invalid_request", detail: "?topic= is missing" })(request, response);
-    else
-      (url.startsWith("/stream") ? stream(":\n\n") : answer(404, { code: "not_found" }))(request, response);
-  };
-
-  it.each<[string, (client: Jangada) => Promise<unknown>]>([
-    ["last", (at) => read(at.subscribe("t", { last: 1 }))],
-    ["since", (at) => read(at.subscribe("t", { since: "1m" }))],
-    ["presence", (at) => read(at.subscribe("t", { presence: "p" }))],
-    ["until", (at) => read(at.subscribe("t", { until: "end" }))],
-    ["last", (at) => read(at.history("t", { last: 1 }))],
-    ["retained", (at) => read(at.retainedMessages("t/#"))],
-    ["tickets", (at) => at.createTicket("t")],
-    ["tickets", (at) => read(at.subscribe({ ticket: "http://127.0.0.1/stream?ticket=a" }))],
-  ])("causes an unsupported error for %s after a single request", async (word, use) => {
-    const played = await playNode(old);
-    await expect(use(new Jangada(played.url))).rejects.toMatchObject({
-      code: "unsupported",
-      message: expect.stringContaining(word),
-    });
-    expect(played.asked).toHaveLength(1);
-  });
-
-  it("is skipped in favour of a newer one", async () => {
-    const played = await playNode(old);
-    await client.publish("mixed", "a", { end: true });
-    const mixed = new Jangada([played.url, node.url], admin.account);
-    expect(textsOf(await read(mixed.subscribe("mixed", { last: 1, until: "end" })))).toEqual(["a"]);
-  });
-});

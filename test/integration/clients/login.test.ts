@@ -111,8 +111,3 @@ it("a subscription over the user's connection limit waits before it retries", as
   expect(onConnection.mock.calls).toMatchObject([[{ state: "lost", code: "quota_exceeded", retryInMs }]]);
   await first.return();
 });
-
-it("whoAmI reports that authentication is off when an older node has no /login route", async () => {
-  const old = await playNode(answer(404, { code: "not_found" }));
-  expect(await new Jangada(old.url).whoAmI()).toMatchObject({ open: true, user: null });
-});

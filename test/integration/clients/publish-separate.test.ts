@@ -38,11 +38,9 @@ const texts = async (): Promise<string[]> => (await stored()).map((message) => m
 const publishKeyed = (client: Jangada, count: number) =>
   Promise.all(numbers(count).map((n) => client.publish(topic, n, { idempotencyKey: n })));
 
-/** Acts like a 1.0.0 node, which ignores `?separate=`. */
-const older: Network = (deliver, _, url) => {
-  url.searchParams.delete("separate");
-  return deliver();
-};
+/** Acts like a proxy that forwards only ordinary publishes. */
+const withoutRecords: Network = async (deliver, _, url) =>
+  url.pathname.endsWith("/records") ? new Response("", { status: 403 }) : deliver();
 
 it("publishes with different idempotency keys and options are batched together, and stored in order", async () => {
   const { client, posts } = connectTo(node.url, slowFirst);
@@ -123,9 +121,9 @@ it.each([
   },
 );
 
-it("a batch that is already stored is not stored again when its retry reaches an older node", async () => {
+it("a batch that is already stored is not stored again when its retry meets a proxy that refuses batches", async () => {
   const { client } = connectTo(node.url, (deliver, nth, url) =>
-    nth === 0 ? deliver().then(() => Promise.reject()) : older(deliver, nth, url),
+    nth === 0 ? deliver().then(() => Promise.reject()) : withoutRecords(deliver, nth, url),
   );
   await Promise.all(numbers(5).map((n) => client.publish(topic, n, { retain: n === "4" })));
   expect(await texts()).toEqual(numbers(5));
@@ -139,10 +137,16 @@ it("a failed publish does not use up its idempotency key, so the caller can retr
   expect(await texts()).toEqual(numbers(2));
 });
 
+it("behind a proxy that refuses batches, publishes are stored in order, also one with large headers", async () => {
+  const { client } = connectTo(node.url, withoutRecords, { token: "token" });
+  await publishKeyed(client, 20);
+  await client.publish(topic, "20", { userProperties: [["large", "x".repeat(5_000)]] });
+  expect(await texts()).toEqual(numbers(21));
+});
+
 const user = new AsyncLocalStorage<string>();
 
 it.each([
-  ["an older node", older, { token: "token" }],
   ["a custom fetch", direct, {}],
   ["changing tokens", direct, { token: () => freshJwt({ sub: "ana" }) }],
 ])(

@@ -4,7 +4,6 @@ import { followStream } from "../../../clients/js/src/follow-stream.js";
 import { Jangada, type Presence, type PublisherOptions } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Admin, KEY, tokenOf } from "./closed-node.js";
-import { answer, playNode, stream } from "./played-node.js";
 import { read } from "./reading.js";
 
 let node: TestNode;
@@ -95,55 +94,6 @@ it("a responder gets a request's publisher on request", async () => {
   await responder.ready;
   expect((await clientOf("ana").request("shared/who")).text()).toBe("ana");
   await responder.close();
-});
-
-describe("a node that is too old for publishers", () => {
-  const record = { id: "1-0-abcd", topic: "t", offset: 0, timestamp: 1, payload: "x" };
-  const asked = { publisher: true };
-
-  it.each<[string, unknown, (client: Jangada) => Promise<unknown>]>([
-    ["subscribe", "", (client) => read(client.subscribe("t", asked))],
-    ["history", { messages: [record], next: null }, (client) => read(client.history("t", asked))],
-    ["retained", record, (client) => client.retained("t", asked)],
-    ["retainedMessages", { messages: [record], next: null }, (it) => read(it.retainedMessages("t", asked))],
-  ])("makes %s throw unsupported", async (_, body, call) => {
-    const old = await playNode(answer(200, body));
-    await expect(call(new Jangada(old.url))).rejects.toMatchObject({ code: "unsupported" });
-  });
-
-  // The error texts are those of release 1.1.0, which rejects unknown input in a POST.
-  const rejects = (detail: string) => answer(400, { code: "invalid_request", detail });
-  const manyFilters = Array.from({ length: 70 }, (_, nth) => `t/${nth}`);
-
-  it("makes createTicket, and a subscription with many filters, throw unsupported", async () => {
-    const old = await playNode(
-      rejects('the body: Unrecognized key: "publisher"'),
-      rejects("?publisher= is unknown to this route, so nothing was changed: leave it out"),
-    );
-    const client = new Jangada(old.url);
-    await expect(client.createTicket("t", asked)).rejects.toMatchObject({ code: "unsupported" });
-    await expect(read(client.subscribe(manyFilters, asked))).rejects.toMatchObject({ code: "unsupported" });
-  });
-
-  it("makes a worker release its jobs, and throw unsupported", async () => {
-    const pulled = { messages: [{ ...record, receipt: "r", attempt: 1 }], ackWaitSeconds: 30 };
-    const old = await playNode(answer(200, pulled), answer(200, { stale: [] }));
-    const bodies: unknown[] = [];
-    const client = new Jangada(old.url, {
-      fetch(url, init) {
-        if (init.body !== undefined) bodies.push(JSON.parse(Buffer.from(init.body).toString()));
-        return fetch(url, init);
-      },
-    });
-    await expect(read(client.consume("work", asked))).rejects.toMatchObject({ code: "unsupported" });
-    expect(bodies).toEqual([{ release: ["r"] }]);
-  });
-
-  it("makes a watch and a presence list throw unsupported", async () => {
-    const client = new Jangada((await playNode(stream("id: 5-0-a\n\n"))).url);
-    await expect(first(client.watch("t"))).rejects.toMatchObject({ code: "unsupported" });
-    await expect(first(client.presences("t"))).rejects.toMatchObject({ code: "unsupported" });
-  });
 });
 
 describe("a presence list that is read without the publisher permission", () => {

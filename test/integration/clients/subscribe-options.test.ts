@@ -1,9 +1,8 @@
-/** Tests subscriptions with the `latest` option or with many filters, against a real node and a mock of an older release. */
+/** Tests subscriptions with the `latest` option or with many filters. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
-import { answer, playNode, stream } from "./played-node.js";
 
 const ROOMS = Array.from({ length: 1_000 }, (_, number) => `organisations/example/rooms/${number}`);
 
@@ -30,12 +29,4 @@ it("client.subscribe and client.position accept up to 1,000 filters", async () =
   await client.publish(ROOMS[999]!, "yes");
   expect((await client.subscribe(ROOMS, { from }).next()).value?.text()).toBe("yes");
   await expect(client.subscribe([...ROOMS, "more"])).rejects.toMatchObject({ status: 400 });
-});
-
-it("against an older node, latest and long filter lists fail as unsupported", async () => {
-  const { url } = await playNode(stream(":\n\n"), answer(405, { code: "method_not_allowed" }));
-  const client = new Jangada(url);
-  await expect(client.subscribe("a", { latest: "1s" })).rejects.toMatchObject({ code: "unsupported" });
-  await expect(client.subscribe(ROOMS.slice(0, 65))).rejects.toMatchObject({ code: "unsupported" });
-  await expect(client.position(ROOMS)).rejects.toMatchObject({ code: "unsupported" });
 });

@@ -60,25 +60,6 @@ describe("a write's version condition", () => {
     expect(await textsOf("wrong")).toEqual([]);
   });
 
-  it("fails with `unsupported` on an older node, instead of being ignored", async () => {
-    const old = await playNode((request, response) =>
-      (request.method === "PATCH"
-        ? answer(405, { code: "method_not_allowed" })
-        : answer(404, { code: "not_found" }))(request, response),
-    );
-    const early = new Jangada(old.url);
-    for (const call of [
-      () => early.clear("a", { ifVersion: "*" }),
-      () => early.publish("a", 1, { every: 60, key: "k" }),
-      () => early.patch("a", {}),
-    ])
-      await expect(call()).rejects.toMatchObject({
-        code: "unsupported",
-        message: expect.stringContaining("upgrade all nodes"),
-      });
-    expect(old.asked).toEqual(["/transactions", "/transactions", "/topic/retained?topic=a"]);
-  });
-
   it("that fails after a lost response still has the version in its error", async () => {
     const failed = { code: "precondition_failed", version: "7-a", part: "if[0]" };
     const { url } = await playNode(hangUp, answer(412, failed));

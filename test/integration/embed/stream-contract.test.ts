@@ -441,11 +441,11 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
 describe("an app's connection to its node", () => {
   beforeEach(() => prepare("node"));
 
-  /** Connects an app through a proxy that refuses POST, as release 1.0.0 does. The proxy breaks the first stream that contains "CUT". */
+  /** Connects an app through a proxy that breaks the first stream that contains "CUT". */
   async function connectThroughProxy(): Promise<void> {
     let hasFailed = false;
-    const proxy = createServer(({ method, url, headers }, response) => {
-      if (method === "POST") return void response.writeHead(405).end('{"code":"method_not_allowed"}');
+    const proxy = createServer((received, response) => {
+      const { method, url, headers } = received;
       const request = httpRequest(broker.url + url, { method, headers, agent: false }, (sent) => {
         response.writeHead(sent.statusCode!, sent.headers);
         sent.on("end", () => response.end());
@@ -456,13 +456,13 @@ describe("an app's connection to its node", () => {
           response.write(chunk.subarray(0, chunk.indexOf("CUT")), () => response.destroy());
         });
       });
-      request.on("error", () => undefined).end();
+      received.pipe(request.on("error", () => undefined));
       response.on("close", () => request.destroy());
     });
     host = await streamHost("sendStream", (await listening(proxy)).url);
   }
 
-  it("resumes with changed topics through an older node that lacks POST /stream, and forwards no partial event", async () => {
+  it("resumes with changed topics through a connection that breaks, and forwards no partial event", async () => {
     await connectThroughProxy();
     await say(b, "hidden");
     const since = await now();
@@ -473,6 +473,8 @@ describe("an app's connection to its node", () => {
     await say(c, "hidden");
     await say(a, ".");
     expect(await replay({ topics: [a, { topic: b, since }, c] }, id)).toEqual(["1", "CUT"]);
-    await expect(host.open({ topics: [{ topic: b, since: 1_700_000_000 }] })).rejects.toThrow(/unsupported/);
+    await expect(host.open({ topics: [{ topic: b, since: 1_700_000_000 }] })).rejects.toThrow(
+      /invalid_request/,
+    );
   });
 });

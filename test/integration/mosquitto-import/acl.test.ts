@@ -1,4 +1,4 @@
-/** Tests the import of ACL files with deny lines: against a real mosquitto, in repeated imports, and below cluster version 11. */
+/** Tests the import of ACL files with deny lines: against a real mosquitto, and in repeated imports. */
 import { rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
@@ -94,15 +94,4 @@ it("a repeated import reports an earlier deny rule that wins over a new line, an
   const { notes } = await site.import();
   expect(notes).toMatch(/acl:3:\n.*"ann" is an administrator/);
   expect(notes).toMatch(/acl:7:\n.*deny rule for "@users" on write "d\/key".*jangada deny rm/);
-});
-
-it("below cluster version 11, the import leaves out the lines that a deny line restricts, and says so", async ({
-  skip,
-}) => {
-  mosquittoOr(skip);
-  const { site, may } = await siteWithNode(ACL, { clusterVersionMax: 10 });
-  const { code, out, notes } = await site.import();
-  expect([code, out]).toEqual([0, expect.stringContaining("imported 2 users and 0 grants")]);
-  expect(notes).toMatch(/has no deny rules.*acl:2:\n.*left out for "ann".*acl:4:\n.*left out for "@users"/s);
-  expect(await may("ann read home/hall", "ann read home/safe/1")).toEqual([false, false]);
 });

@@ -176,15 +176,3 @@ test("in a terminal, jangada history shows publishers to an administrator, and p
   const screens = [screen({ JANGADA_USER: "root", JANGADA_PASSWORD: ROOT_PASSWORD }), screen({})];
   expect(await Promise.all(screens)).toEqual(["user root: hello\n", "hello\n"]);
 });
-
-test("jangada history --publisher fails if the node is too old to send publishers", async () => {
-  const record = { id: "1-0-abcd", topic: "a", offset: 0, timestamp: 1, payload: "hello" };
-  const { url } = await receiver((_call, response) => {
-    response
-      .setHeader("content-type", "application/json")
-      .end(JSON.stringify({ messages: [record], next: null }));
-    return undefined;
-  });
-  expect((await jangada(`history a --url ${url}`, {})).out).toBe("hello\n");
-  await expect(jangada(`history a --publisher --url ${url}`, {})).rejects.toThrow(/"publisher"/);
-});

@@ -17,7 +17,6 @@ it("keeps the rules for writes in generated programs", async () => {
 it.each([
   ["a page's first token arrives just after a change of user", 72_138],
   ["a closing client's batch is too large, and is halved several times", 48_821],
-  ["a 1.0.0 node refuses a closing client's batch", 61_271],
 ])("keeps the rules when %s", async (_, seed) => {
   expect([...(await violationsOf(await loadClient(), seed))]).toEqual([]);
 });

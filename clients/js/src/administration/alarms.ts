@@ -14,7 +14,6 @@ import {
   type Send,
   signalOf,
 } from "../requests/managing.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 import type { Optional, Settable } from "./consumer-types.js";
 
@@ -79,7 +78,7 @@ export class Alarms {
   readonly #send: Send;
 
   constructor(send: Send) {
-    this.#send = (request) => send(request).catch(orUnsupported("alarms"));
+    this.#send = send;
   }
 
   /** Creates an alarm rule, or replaces all settings of an existing one. */

@@ -5,7 +5,7 @@ import { shaped } from "../base/shape.js";
 import { checkedRecord, type PublisherOptions, TopicMessage } from "../messages/message.js";
 import type { Request } from "../requests/exchange.js";
 import { awaitRemoval, type Cancellable, paged, type Send, signalOf } from "../requests/managing.js";
-import { publisherQuery, withPublisher } from "../streams/publisher-option.js";
+import { publisherQuery } from "../streams/publisher-option.js";
 import type * as Wire from "../wire.js";
 import type { FailedJob } from "./consumer-types.js";
 
@@ -51,7 +51,7 @@ export class FailedJobs {
     options: PublisherOptions & Cancellable = {},
   ): Promise<FailedJob & { readonly message: TopicMessage }> {
     const response = await this.#send({ ...reading(this.#jobRoute(name, id), options), method: "GET" });
-    const job = withPublisher(shaped<FailedJob & { message: unknown }>(response, JOB), options);
+    const job = shaped<FailedJob & { message: unknown }>(response, JOB);
     return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
   }
 
@@ -84,9 +84,8 @@ export class FailedJobs {
     return shaped<Wire.Discarded>(response, { discarded: "number" }).discarded;
   }
 
-  async *#jobs(route: Route, options: PublisherOptions & Cancellable): AsyncGenerator<FailedJob, void, void> {
-    for await (const job of paged<FailedJob>(this.#send, reading(route, options), "jobs", JOB))
-      yield withPublisher(job, options);
+  #jobs(route: Route, options: PublisherOptions & Cancellable): AsyncGenerator<FailedJob, void, void> {
+    return paged<FailedJob>(this.#send, reading(route, options), "jobs", JOB);
   }
 
   #post(route: Route, signal: AbortSignal | undefined): Promise<unknown> {

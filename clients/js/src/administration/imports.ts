@@ -11,7 +11,6 @@ import {
   type Send,
   signalOf,
 } from "../requests/managing.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 
 export interface ImportedReading extends Wire.ImportedReading {}
@@ -62,7 +61,7 @@ export class Imports {
   readonly #ask: Send;
 
   constructor(send: Send) {
-    this.#ask = (request) => send(request).catch(orUnsupported("imported readings"));
+    this.#ask = send;
   }
 
   /**

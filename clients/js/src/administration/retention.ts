@@ -4,7 +4,6 @@ import { checkOptions, type OptionChecks } from "../base/options.js";
 import { shaped } from "../base/shape.js";
 import type { Request } from "../requests/exchange.js";
 import { CANCELLABLE, type Cancellable, json } from "../requests/managing.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 import type { Settable } from "./consumer-types.js";
 
@@ -41,7 +40,7 @@ export class RetentionRules {
   readonly #ask: (request: Request) => Promise<unknown>;
 
   constructor(ask: (request: Request) => Promise<unknown>) {
-    this.#ask = (request) => ask(request).catch(orUnsupported("retention rules"));
+    this.#ask = ask;
   }
 
   /** Creates the retention rule for a filter, or replaces all limits of the existing rule. */

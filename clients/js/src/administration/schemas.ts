@@ -6,7 +6,6 @@ import { shaped } from "../base/shape.js";
 import { checkedTopics, type Schema, type TopicDeclaration } from "../messages/schema.js";
 import type { Request } from "../requests/exchange.js";
 import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 
 /** The JSON Schema of a topic filter, with the count and the last of the publishes that it has refused. */
@@ -36,7 +35,7 @@ export class Schemas {
   readonly #send: Send;
 
   constructor(send: Send) {
-    this.#send = (request) => send(request).catch(orUnsupported("schemas"));
+    this.#send = send;
   }
 
   /**

@@ -27,20 +27,14 @@ export interface Retention extends Wire.Retention {}
  */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
-/**
- * The fields of a topic's description that were added in later releases. They are optional, because older
- * nodes do not send them.
- */
-type Later = "retentionInForce" | "rates";
-
-export interface Topic extends Omit<Wire.Topic, Later>, Partial<Pick<Wire.Topic, Later>> {}
+export interface Topic extends Wire.Topic {}
 
 export interface DeletedTopics extends Wire.DeletedTopics {}
 
 /** The sort key for listing topics. Numeric keys sort in descending order. */
 export type TopicSort = "name" | "messagesIn" | "bytesIn" | "messages" | "bytes";
 
-const TOPIC: Shape<Omit<Topic, Later | "imported">> = {
+const TOPIC: Partial<Shape<Topic>> = {
   name: "string",
   messages: "number",
   bytes: "number",

@@ -24,9 +24,6 @@ const IDENTITY: Shape<Identity> = {
   write: "object",
 };
 
-/** The unrestricted identity that is assumed when a node is too old to support authentication. */
-const OPEN: Identity = { open: true, user: null, groups: [], admin: true, read: ["#"], write: ["#"] };
-
 /**
  * How long login, logout and identity requests are retried. It is short because a person is waiting for the
  * result.
@@ -38,12 +35,7 @@ interface Caller extends Cancellable {
 }
 
 export async function identityAt(nodes: Nodes, caller: Caller, timeoutMs = TIMEOUT_MS): Promise<Identity> {
-  try {
-    return shaped(await ask(nodes, { ...caller, method: "GET", path: "login" }, timeoutMs), IDENTITY);
-  } catch (failure) {
-    if (failure instanceof JangadaError && failure.code === "not_found") return OPEN;
-    throw failure;
-  }
+  return shaped(await ask(nodes, { ...caller, method: "GET", path: "login" }, timeoutMs), IDENTITY);
 }
 
 export async function logIn(
@@ -56,7 +48,7 @@ export async function logIn(
   checkCookie(caller);
   await finishWrites(writer, caller);
   // Other tabs may have unfinished writes too. They must fail if this login replaces their user.
-  const before = await identityAt(nodes, caller, 0).catch(() => OPEN);
+  const before = await identityAt(nodes, caller, 0).catch(() => ({ user: null }));
   const headers = { "content-type": "application/json" };
   const request: Request = {
     ...caller,

@@ -14,7 +14,6 @@ import type { Nodes } from "../requests/nodes.js";
 import { publisherQuery } from "../streams/publisher-option.js";
 import {
   checkPresence,
-  orUnsupported,
   type PresenceOptions,
   presenceFields,
   timeInQuery,
@@ -80,7 +79,7 @@ export async function createTicket(
     body: JSON.stringify(ticketBody(topics, options)),
     signal: options.signal,
     credentials,
-  }).catch(orUnsupported("tickets"));
+  });
   return shaped<Ticket>(response, { url: "string", expires: "number" });
 }
 

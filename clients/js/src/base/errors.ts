@@ -17,15 +17,9 @@ export type ClientErrorCode =
   | "bad_answer"
   /** The browser did not store the session cookie after `logIn`. */
   | "cookie_refused"
-  /**
-   * The node runs an older release that does not support the method or one of its options. Nothing was
-   * published.
-   */
+  /** The node does not know an option of a subscription or a watch, because it has not been upgraded yet. */
   | "unsupported"
-  /**
-   * A message that should have been delayed was published immediately, because an older node received it or a
-   * proxy dropped the query string.
-   */
+  /** A message that should have been delayed was published immediately, because a proxy dropped the query string. */
   | "delay_ignored"
   /**
    * Retention has removed messages before a reader without `onGap` could read them. From `patch`, it means that

@@ -11,16 +11,9 @@ import {
 import { type Query, topicPath } from "../requests/address.js";
 import type { Request } from "../requests/exchange.js";
 import type { Cancellable } from "../requests/managing.js";
-import { publisherQuery, withPublisher } from "../streams/publisher-option.js";
+import { publisherQuery } from "../streams/publisher-option.js";
 import { type Gap, gapError } from "../streams/stream-item.js";
-import {
-  isReplay,
-  orUnsupported,
-  type ReplayOptions,
-  replayQuery,
-  timeInQuery,
-  unsupported,
-} from "../streams/stream-options.js";
+import { isReplay, type ReplayOptions, replayQuery, timeInQuery } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 
 export interface RangeOptions extends ReplayOptions {
@@ -88,9 +81,7 @@ export async function* historyRecords(
   // History is read oldest first. If the caller gave only an end (`before`), add `since: 0` to start at the
   // oldest message. The node would otherwise return only the last page before that end.
   const first = before === undefined || isReplay(options) ? replayQuery(options) : { since: 0 };
-  // Choose between the routes `/topics/NAME/messages` and `/messages`. With the `last` or `since` option, use
-  // `/messages` even for a single topic. A node that is too old for those options then returns an error. On
-  // the other route, it would ignore them and return the wrong messages.
+  // The route of a single topic fails if the topic does not exist. With `last` or `since`, that is an empty result.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isReplay(options);
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
@@ -106,18 +97,11 @@ export async function* historyRecords(
     const page = pageIn(
       await (isOneTopic
         ? get(topicPath(filters, "/messages"), query)
-        : get("messages", { topic: filters, ...query }).catch(
-            orUnsupported('filters, "last" and "since" in history'),
-          )),
+        : get("messages", { topic: filters, ...query })),
     );
-    // An older node ignores the `before` parameter, and can be recognized because its response has no
-    // `previous` field. Check every page, because each may come from a different node.
-    if (before !== undefined && !("previous" in page)) throw unsupported('"before"');
     if (page.gap !== undefined && options.onGap === undefined) throw gapError(page.gap);
     if (page.gap !== undefined) options.onGap?.(page.gap);
-    // Apply `notBefore` here too, because a 1.0.0 node ignores it.
-    for (const record of page.messages.slice(0, left))
-      if (checkedRecord(record).timestamp >= (notBefore ?? 0)) yield withPublisher(record, options);
+    for (const record of page.messages.slice(0, left)) yield checkedRecord(record);
     left -= page.messages.length;
     after = page.next ?? undefined;
   } while (after !== undefined && left > 0);
@@ -131,11 +115,8 @@ export async function* retainedMessages(
   let cursor: string | undefined;
   do {
     const query = { topic: filters, cursor, limit: PAGE_MESSAGES, ...publisherQuery(options) };
-    const page = pageIn(
-      await get("retained", query).catch(orUnsupported("the retained messages of filters")),
-    );
-    for (const record of page.messages)
-      yield new TopicMessage(withPublisher(checkedRecord(record), options), true);
+    const page = pageIn(await get("retained", query));
+    for (const record of page.messages) yield new TopicMessage(checkedRecord(record), true);
     cursor = page.next ?? undefined;
   } while (cursor !== undefined);
 }

@@ -1,10 +1,9 @@
 /** Time series queries, which aggregate a topic's numeric values per time step. */
 
 import { shaped } from "../base/shape.js";
-import { type Query, topicPath } from "../requests/address.js";
+import { topicPath } from "../requests/address.js";
 import type { Request } from "../requests/exchange.js";
 import type { Cancellable } from "../requests/managing.js";
-import { unsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 import { type RangeOptions, rangeQuery } from "./history.js";
 
@@ -82,39 +81,17 @@ type Ask = (request: Request) => Promise<unknown>;
  */
 const SERIES_MS_MAX = 300_000;
 
-/**
- * Returns the time series options that only newer nodes support. Older nodes silently ignore them, so a query
- * that uses any must check that the response came from a newer node.
- */
-function newerOf({ kind, zone, time, where, hold, closed, sum, expired }: SeriesListOptions): Query {
-  return { kind, zone, time, where, hold, closed, sum, expired };
-}
-
 function requestOf(path: string, topic: readonly string[] | undefined, options: SeriesListOptions): Request {
-  const { field, step, meter, maxIncrease, signal } = options;
-  const query = { topic, field, step, meter, maxIncrease, ...newerOf(options), ...rangeQuery(options) };
+  const { field, kind, step, zone, time, where, hold, closed, meter, maxIncrease, sum, expired, signal } =
+    options;
+  const values = { field, kind, time, where, hold, meter, maxIncrease, sum, expired };
+  const query = { topic, ...values, step, zone, closed, ...rangeQuery(options) };
   return { method: "GET", path, query, signal, responseMsMax: SERIES_MS_MAX };
 }
 
-/**
- * Throws `unsupported` if the request had `meter` or `maxIncrease` and the response does not echo it. An older
- * node ignores these options, and would return a total that was computed without them.
- */
-function assertCounterOptions(response: Series | SeriesList, options: SeriesListOptions): void {
-  for (const name of ["meter", "maxIncrease"] as const)
-    if (options[name] !== undefined && !(name in response)) throw unsupported(`"${name}"`);
-}
-
-/**
- * Fetches the time series of one topic. Throws `unsupported` if the node is too old for one of the options.
- */
 export async function askSeries(ask: Ask, topic: string, options: SeriesOptions): Promise<Series> {
   const response = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
-  const series = shaped<Series>(response, { stepMs: "number", points: "object", skipped: "number" });
-  const [newer] = Object.entries(newerOf(options)).find(([, value]) => value && `${value}` !== "") ?? [];
-  if (newer !== undefined && !("kind" in series)) throw unsupported(`"${newer}"`);
-  assertCounterOptions(series, options);
-  return series;
+  return shaped<Series>(response, { stepMs: "number", points: "object", skipped: "number" });
 }
 
 export async function askList(
@@ -122,10 +99,6 @@ export async function askList(
   filters: readonly string[],
   options: SeriesListOptions,
 ): Promise<SeriesList> {
-  const list = shaped<SeriesList>(await ask(requestOf("series", filters, options)), {
-    stepMs: "number",
-    series: "object",
-  });
-  assertCounterOptions(list, options);
-  return list;
+  const response = await ask(requestOf("series", filters, options));
+  return shaped<SeriesList>(response, { stepMs: "number", series: "object" });
 }

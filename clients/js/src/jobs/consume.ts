@@ -1,6 +1,6 @@
 /** Implements `Jangada.consume` and `consumeBatches`, which pull a consumer's jobs from any of the client's nodes. */
 
-import { isRetryable, JangadaError } from "../base/errors.js";
+import { isRetryable } from "../base/errors.js";
 import { closedError, type Lifetime } from "../base/lifetime.js";
 import { checkOptions, type OptionChecks, refuse } from "../base/options.js";
 import { fullJitterMs } from "../base/retry.js";
@@ -321,11 +321,8 @@ function sourceOf(
   const path = consumerPath(name);
   const { publisher } = publisherQuery(options);
   let node = nodes.current;
-  /** The nodes that have ignored `publisher` since the last node that applied it. */
-  const tooOld = new Set<URL>();
   return {
     coordinator: coordinatorOf(nodes, name),
-    needsPublisher: publisher === true,
     pull(wait) {
       node = nodes.current;
       const responseMsMax = wait * 1_000 + RESPONSE_MS_MAX;
@@ -347,18 +344,11 @@ function sourceOf(
         ...extension,
       }),
     onHold(held, abandon) {
-      tooOld.clear();
       void lifetime.run(undefined, () => held, abandon).catch(abandon);
     },
     onOpen: () => onConnection?.({ state: "open", node: node.origin }),
     onLost(attempt, failure) {
-      if (failure.code === "not_found") {
-        const advice = `the node at ${node.origin} has no consumers: upgrade it, or check the address`;
-        throw new JangadaError(failure.code, advice, { status: failure.status });
-      }
-      // During a rolling upgrade, another node may be newer.
-      const isOneOld = failure.code === "unsupported" && tooOld.add(node).size < nodes.count;
-      if (!isOneOld && !isRetryable(failure)) throw failure;
+      if (!isRetryable(failure)) throw failure;
       nodes.leave(node);
       const retryInMs = (failure.retryAfterMs ?? 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
       onConnection?.({ state: "lost", code: failure.code, reason: failure.message, retryInMs });

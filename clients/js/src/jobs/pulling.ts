@@ -7,7 +7,6 @@ import { JangadaError } from "../base/errors.js";
 import { pause } from "../base/retry.js";
 import { shaped } from "../base/shape.js";
 import { checkedRecord } from "../messages/message.js";
-import { unsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 import { EXTENSIONS_PER_LEASE, type JobAck, type Lease, Leases, RELEASE, type SendAcks } from "./leases.js";
 import { PullCoordinator, type PullTurn } from "./pull-coordinator.js";
@@ -20,8 +19,6 @@ export interface JobSource {
   /** Long-polls for jobs for up to `waitSeconds`. Resolves with the parsed JSON response. */
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
-  /** Whether `pull` asks for publishers. A pull from a node that ignores this fails with `unsupported`. */
-  readonly needsPublisher?: boolean;
   /**
    * Coordinates the loops in which one worker processes jobs concurrently. When one loop gets a job that is
    * suspected of crashing workers, the others are paused, so that a crash does not fail their jobs too.
@@ -190,7 +187,6 @@ async function* pulls(
       // The worker counts as connected once a request for jobs has returned. So make the first request return
       // immediately instead of long-polling, even if there are no jobs.
       pull = pullIn(await coordinator.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
-      await checkPublishers(source, pull);
     } catch (failure) {
       if (isOver()) return;
       if (!(failure instanceof JangadaError)) throw failure;
@@ -210,13 +206,6 @@ async function* pulls(
     source.onEmpty?.();
     if (wasOpen) await pause(Math.max(0, startMs + EMPTY_PULL_MS_MIN - performance.now()), signal);
   }
-}
-
-/** Throws `unsupported` if the jobs lack a requested publisher, after releasing them for another worker. */
-async function checkPublishers({ needsPublisher, ack }: JobSource, { pulled }: Pull): Promise<void> {
-  if (!needsPublisher || pulled.every(({ record }) => "publisher" in record)) return;
-  await ack({ release: pulled.map(({ receipt }) => receipt) });
-  throw unsupported('"publisher"');
 }
 
 /**

@@ -30,10 +30,7 @@ export class TopicMessage {
   readonly offset: number;
   /** The time at which the message was committed. */
   readonly publishedAt: Date;
-  /**
-   * The time at which the message expires, or `undefined` if it never expires or the node is too old to
-   * report it.
-   */
+  /** The time at which the message expires, or `undefined` if it never does. */
   readonly expiresAt: Date | undefined;
   /** The payload's media type, if the publisher set one. */
   readonly contentType: string | undefined;
@@ -83,7 +80,7 @@ export class TopicMessage {
     this.responseTopic = responseTopic;
     this.correlationData = correlationData === undefined ? undefined : bytesOf(correlationData);
     this.retain = record.retain ?? false;
-    this.event = eventOf(record);
+    this.event = record.event;
     this.end = record.end ?? propertyOf(record, "jangada-end") === "true";
     this.isRetained = isRetained;
     this.version = (this.retain || isRetained) && (record.payload || record.payloadBase64) ? id : null;
@@ -121,18 +118,6 @@ export class TopicMessage {
   toJSON(): object {
     return { ...this.#record, ...this, correlationData: this.#record.correlationData };
   }
-}
-
-/** Matches reserved and malformed event names, which a node does not deliver to subscribers. */
-const NO_NAME = /^(?:gap|deleted|binary|position|end|error|open|\s.*|.*\s|)$|[\p{Cc}\u2028\u2029]/u;
-
-/**
- * Returns a message's event name. Falls back to the `jangada-event` user property, because an older node
- * sends the name only there.
- */
-export function eventOf(record: Partial<MessageRecord>): string | undefined {
-  const stored = propertyOf(record, "jangada-event");
-  return record.event ?? (stored === undefined || NO_NAME.test(stored) ? undefined : stored);
 }
 
 export function propertyOf({ userProperties }: Partial<MessageRecord>, wanted: string): string | undefined {

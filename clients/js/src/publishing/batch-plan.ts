@@ -21,6 +21,8 @@ export interface Waiting {
   readonly hasCallersKey: boolean;
   /** Whether a request with the message's own idempotency key may have stored it. */
   readonly hasUsedKey: boolean;
+  /** Set if the message was in an atomic batch that had to be split. Its parts must be atomic too. */
+  readonly split?: object | undefined;
 }
 
 /** Returns whether two messages can share an atomic batch, which has one key and one set of options. */
@@ -37,8 +39,8 @@ export function canShareCredentials({ author }: Write, other: Write): boolean {
   return author.hasSameToken(other.author) || (isUnloading() && author.hasSameName(other.author));
 }
 
-function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
-  return canShareCredentials(one.write, other.write) && (canSeparate || areUniform(one, other));
+function canShare(one: Waiting, other: Waiting): boolean {
+  return canShareCredentials(one.write, other.write) && (one.split === undefined || areUniform(one, other));
 }
 
 /**
@@ -48,7 +50,6 @@ function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
 export function batchLength(
   messages: readonly Waiting[],
   { publishesPerSecond, bytesPerSecond }: RateLimit,
-  canSeparate: boolean,
 ): number {
   const [first] = messages;
   let bytes = 0;
@@ -57,11 +58,7 @@ export function batchLength(
     // Always allow two messages, because only the response to a batch reports the current limit.
     if (nth >= 2 && (nth >= (publishesPerSecond || BATCH_MESSAGES_MAX) || bytes > (bytesPerSecond || bytes)))
       return true;
-    return (
-      bytes > BATCH_BYTES_MAX ||
-      !fitsRecord(message.publish) ||
-      !canShare(first ?? message, message, canSeparate)
-    );
+    return bytes > BATCH_BYTES_MAX || !fitsRecord(message.publish) || !canShare(first ?? message, message);
   });
   const length = end === -1 ? messages.length : end;
   return Math.max(

@@ -3,7 +3,7 @@
  *
  * In a *separate* batch each message keeps its own idempotency key and options, so it can be repeated in any other
  * request. An *atomic* batch has one key for all. It is needed as well, because a cluster stores a limited number of
- * keys, which a key for each message would use up in seconds, and because a 1.0.0 node knows no other batch.
+ * keys, which a key for each message would use up in seconds.
  */
 
 import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.js";
@@ -23,6 +23,8 @@ import { type Published, publishedIn } from "./publishing.js";
 export interface Message extends Waiting {
   readonly topic: string;
   hasUsedKey: boolean;
+  /** Whether a request with only this message as a record was refused, so that it is sent as an ordinary publish. */
+  isRecordRefused?: true;
   /** The limit of a batch that starts here. Each refusal halves it, which isolates a refused message. */
   sizeMax: number;
   /** The size of the message's latest request that failed. Its retry takes no further messages along. */
@@ -120,7 +122,7 @@ export class Batch {
   /** Returns whether a failure refuses the batch as a whole, for a reason that need not apply to each message. */
   isRefusal(failure: JangadaError): boolean {
     const { status = 0, code } = failure;
-    if (code === "unsupported" || code === "invalid_request" || status === 413) return true;
+    if (code === "invalid_request" || status === 413) return true;
     // Another refusal does not show whether an earlier attempt was stored, so its messages cannot be sent anew.
     if (this.messages.some(({ repeats }) => repeats !== undefined)) return false;
     if (hasCode(failure, "not_authorized", "invalid_topic", "topic_not_found")) return false;

@@ -21,11 +21,6 @@ import { mayBePublished } from "./requesting.js";
 /** The rate limit that is assumed until a node reports the real one. It keeps the first batch small. */
 const ASSUMED_LIMIT: RateLimit = { publishesPerSecond: 16, bytesPerSecond: 0 };
 const REMEMBERED_MAX = 10_000;
-/**
- * How long the client sends no separate batches (see batch.ts) after a node has rejected one as unsupported. It then
- * tries again, because the node may have been upgraded.
- */
-const UNSUPPORTED_MS = 60_000;
 
 /** One attempt to send a batch, and the backoff after it. */
 interface Attempt {
@@ -47,7 +42,6 @@ export class Batcher {
    * so that the cluster rejects whichever of the two comes second.
    */
   readonly #abandonedKeys = new Map<string, string>();
-  #separateAgainAtMs = 0;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
@@ -128,7 +122,7 @@ export class Batcher {
       ready.push(message);
     }
     const messages = [first, ...ready.slice(1, this.#lengthOf(first, ready, queue))] as const;
-    const isSeparate = messages.length > 1 || (needsRecord(first.publish) && this.#canSeparate(first));
+    const isSeparate = messages.length > 1 || (needsRecord(first.publish) && !first.isRecordRefused);
     return new Batch(messages, this.#atomicKeyFor(messages, hasTime), isSeparate);
   }
 
@@ -138,7 +132,7 @@ export class Batcher {
     if (first.split !== undefined) return first.split.key;
     if (!fitsRecord(first.publish) || !messages.every((it) => areUniform(first, it))) return undefined;
     // A page avoids atomic batches, because it could add no later message to one when it is left.
-    if (page.document !== undefined && this.#canSeparate(first)) return undefined;
+    if (page.document !== undefined) return undefined;
     const abandonedKey =
       isInOrder(first.write) && hasTime ? this.#abandonedKeys.get(nameOf(first)) : undefined;
     return abandonedKey ?? (messages.length > 1 ? randomKey() : undefined);
@@ -153,11 +147,7 @@ export class Batcher {
       publishesPerSecond: limit.publishesPerSecond / topics,
       bytesPerSecond: limit.bytesPerSecond / topics,
     };
-    return batchLength(messages, share, this.#canSeparate(first));
-  }
-
-  #canSeparate({ split }: Message): boolean {
-    return split === undefined && performance.now() >= this.#separateAgainAtMs;
+    return batchLength(messages, share);
   }
 
   /** Makes one attempt. The messages that it leaves unsettled return to the queue after the backoff. */
@@ -223,13 +213,14 @@ export class Batcher {
     if (batch.kind === "atomic" && hasCode(failure, "idempotency_conflict")) {
       this.#forgetKey(first, batch);
       batch.onKeyTaken();
-    } else if (batch.kind === "separate" && hasCode(failure, ...NO_SEPARATE_BATCHES)) {
-      this.#separateAgainAtMs = performance.now() + UNSUPPORTED_MS;
     } else if (isRefusal && batch.messages.length > 1) {
       batch.onRefused(failure.status === 413);
     } else if (isRefusal && batch.kind === "atomic" && !mayBeStored(first)) {
       // The message is sent again as an ordinary publish, because a proxy may allow only that route.
       this.#forgetKey(first, batch);
+    } else if (isRefusal && batch.kind === "separate") {
+      // The same holds for a message that was sent as a record only because of its large headers.
+      first.isRecordRefused = true;
     } else for (const message of unsettled) settle(message, { failure });
   }
 
@@ -238,9 +229,6 @@ export class Batcher {
     this.#abandonedKeys.delete(nameOf(first));
   }
 }
-
-/** The errors with which an older node, or a proxy that blocks the route, refuses a separate batch. */
-const NO_SEPARATE_BATCHES = ["invalid_request", "not_found", "http_403", "http_404", "http_405"] as const;
 
 function isInOrder(write: Write): boolean {
   return write.topics.length > 0 && !write.isBehind;

@@ -10,7 +10,6 @@ import { checked, checkSchema, type Schema } from "../messages/schema.js";
 import { withFailover } from "../requests/ask.js";
 import { Exchange, RESPONSE_MS_MAX, type Request } from "../requests/exchange.js";
 import type { Nodes } from "../requests/nodes.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import { queueTimeout } from "../writes/write.js";
 import { AFTER_EARLIER, type Writer } from "../writes/writer.js";
 import {
@@ -198,9 +197,7 @@ async function send(
     }
   };
   const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
-  const received = await withFailover(nodes, attempt, { signal, isFinal }, timeoutMs).catch(
-    orUnsupported("requests"),
-  );
+  const received = await withFailover(nodes, attempt, { signal, isFinal }, timeoutMs);
   return checked(received, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
     // The reply failed schema validation, but the request itself may have been carried out. Set the error's
     // `mayBeDone` flag, so that the caller does not assume that nothing happened.

@@ -1,9 +1,7 @@
 /**
  * Builds and sends transactions.
  *
- * A single publish with a precondition or a recurring schedule is also sent as a transaction. A node that is
- * too old for those options does not support transactions either, so it returns an error. Given a plain
- * publish, it would ignore the options and publish anyway.
+ * A single publish with a precondition or a recurring schedule is also sent as a transaction.
  */
 
 import { JangadaError } from "../base/errors.js";
@@ -11,7 +9,6 @@ import { checkOptions, type OptionChecks, refuse } from "../base/options.js";
 import { shaped } from "../base/shape.js";
 import type { AnySchema, Schema, Written } from "../messages/schema.js";
 import type { Request } from "../requests/exchange.js";
-import { orUnsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 import {
   DELAY_OPTIONS,
@@ -159,9 +156,7 @@ export function delayedQueue(topic: string, key: string | undefined): readonly s
  * is sent. Throws `JangadaError`.
  */
 export async function commit(ask: Ask, request: Request, timeoutMs?: number): Promise<Committed> {
-  const response = await ask(request, timeoutMs).catch(
-    orUnsupported("conditions, schedules and transactions"),
-  );
+  const response = await ask(request, timeoutMs);
   const { timestamp, published } = shaped<Wire.Committed>(response, {
     timestamp: "number",
     published: "object",

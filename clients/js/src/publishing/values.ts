@@ -9,8 +9,7 @@ import { type AnySchema, checkSchema, outputOf } from "../messages/schema.js";
 import { topicPath } from "../requests/address.js";
 import { TIMEOUT_MS } from "../requests/ask.js";
 import type { Request } from "../requests/exchange.js";
-import { publisherQuery, withPublisher } from "../streams/publisher-option.js";
-import { orUnsupported } from "../streams/stream-options.js";
+import { publisherQuery } from "../streams/publisher-option.js";
 import type { ContentionBackoff } from "./contention-backoff.js";
 import {
   CALL_OPTIONS,
@@ -72,7 +71,7 @@ export async function readRetained(
   try {
     const request = { path: topicPath(topic, "/retained"), query: publisherQuery(options) };
     const record = await ask({ ...request, method: "GET", signal: options.signal }, timeoutMs);
-    return new TopicMessage(withPublisher(checkedRecord(record), options), true);
+    return new TopicMessage(checkedRecord(record), true);
   } catch (failure) {
     if (hasCode(failure, "topic_not_found", "retained_not_found")) return undefined;
     throw failure;
@@ -113,7 +112,7 @@ export async function sendPatch(
     body: json,
     signal: options.signal,
   };
-  const record = await ask(request, options.timeoutMs).catch(orUnsupported("patches"));
+  const record = await ask(request, options.timeoutMs);
   if (record instanceof Object && "id" in record && !("payload" in record))
     throw new JangadaError(
       "no_longer_kept",

@@ -19,6 +19,7 @@ import {
 } from "../credentials/credentials.js";
 import { fetchToken } from "../credentials/token-function.js";
 import { addressAt, type Query } from "./address.js";
+import { checkKnownParameters } from "./unknown-parameters.js";
 
 /** An HTTP request that can be sent to any node. */
 export interface Request {
@@ -69,12 +70,11 @@ export class Exchange {
    * otherwise.
    */
   async begin(): Promise<FetchResponse> {
-    const { credentials, headers, isLongPoll } = this.#request;
+    const { credentials, isLongPoll } = this.#request;
     const { token, user, password = "", isTicket } = credentials ?? {};
     warnIfQueued(this.#node);
-    const isStream = headers?.["accept"]?.includes("text/event-stream");
-    if (isLongPoll || isStream) this.#uncount = countConnection(this.#node);
-    if (isStream) this.#stopWatchingWake = onWake(this.#onWake);
+    if (isLongPoll || this.#isStream) this.#uncount = countConnection(this.#node);
+    if (this.#isStream) this.#stopWatchingWake = onWake(this.#onWake);
     if (user !== undefined) return this.#send(basic(user, password));
     const sendWith = (text: string | undefined): Promise<FetchResponse> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
@@ -111,6 +111,7 @@ export class Exchange {
     });
     noteResponse(this.#node);
     warn(response.headers.get(WARNING_HEADER));
+    if (this.#isStream) checkKnownParameters(query ?? {}, response);
     if (response.status >= 200 && response.status < 300) return response;
     const problem = problemOf(response, await this.wholeText(response), this.#isWrite, this.#serverName);
     // A node rejects oversized headers with 431, and nginx with 400.
@@ -208,6 +209,10 @@ export class Exchange {
 
   get #serverName(): string {
     return this.#request.serverName ?? "node";
+  }
+
+  get #isStream(): boolean {
+    return this.#request.headers?.["accept"]?.includes("text/event-stream") === true;
   }
 
   get #isWrite(): boolean {

@@ -42,7 +42,6 @@ export function follow(
 ): AsyncGenerator<StreamItem, void, void> {
   let node = nodes.current;
   let wasOpen = false;
-  const tooOld = new Set<URL>();
   return resuming(start, request, {
     async connect(cursor, retained) {
       node = nodes.current;
@@ -58,11 +57,9 @@ export function follow(
       attempt,
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
-      // `unsupported` means that this node's release is too old for the subscription. During a rolling
-      // upgrade, another node may be newer. So try the next node if some have not refused yet, or if a node
-      // has accepted this subscription before.
-      const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
-      if (!isOneOld && !isRetryable(failure)) throw failure;
+      // A subscription that a node has accepted outlasts a rolling upgrade, in which others may still refuse it.
+      const awaitsUpgrade = wasOpen && failure.code === "unsupported";
+      if (!awaitsUpgrade && !isRetryable(failure)) throw failure;
       nodes.leave(node);
       const retryInMs = delaysMs.get(failure) ?? reconnectDelayMs(failure, attempt);
       delaysMs.set(failure, retryInMs);

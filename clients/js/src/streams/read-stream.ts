@@ -1,7 +1,6 @@
 /**
  * Reads one Server-Sent Events connection to a node (WHATWG HTML, 9.2), with backpressure from the caller.
  */
-import { hasCode, JangadaError } from "../base/errors.js";
 import { page } from "../browser/page.js";
 import type { Credentials, FetchResponse } from "../credentials/credentials.js";
 import type { Query } from "../requests/address.js";
@@ -9,14 +8,7 @@ import { Exchange, type Request } from "../requests/exchange.js";
 import { eventParser } from "./event-parser.js";
 import { itemHandlers } from "./stream-events.js";
 import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
-import {
-  APPLIED_HEADER,
-  checkApplied,
-  isUnknownInput,
-  type StreamParameters,
-  streamQuery,
-  unsupported,
-} from "./stream-options.js";
+import { type StreamParameters, streamQuery } from "./stream-options.js";
 
 export interface StreamRequest {
   /** The topics to subscribe to, or topic filters with the wildcards `+` and `#`. */
@@ -80,18 +72,12 @@ export async function* readStream(
   request: StreamRequest,
   cursor: Cursor,
 ): AsyncGenerator<StreamItem, void, void> {
-  const asked = httpRequest(request, cursor);
-  const exchange = new Exchange(node, asked);
+  const exchange = new Exchange(node, httpRequest(request, cursor));
   try {
-    const response = await exchange.begin().catch((failure: unknown) => {
-      throw request.credentials.isTicket ? ticketFailure(failure) : manyFiltersFailure(failure, asked);
-    });
+    const response = await exchange.begin();
     yield openingItem(request, cursor, response);
     const itemsIn = streamParser(request.tellsPlaces, request.more?.watch);
     for await (const part of exchange.textOf(response, SILENCE_MS_MAX)) yield* itemsIn(part);
-  } catch (failure) {
-    const unknown = ["publisher", "presenceUser", "watch"].find((name) => isUnknownInput(failure, name));
-    throw unknown === undefined ? failure : unsupported(`"${unknown}"`);
   } finally {
     exchange.end();
   }
@@ -99,28 +85,17 @@ export async function* readStream(
 
 type Asked = Pick<StreamRequest, "retained" | "more">;
 
-/** Returns a stream's first item. Throws `unsupported` if the node has ignored an option. */
+/** Returns a stream's first item. */
 export function openingItem(
   request: Asked,
   cursor: Cursor,
   { status, headers }: Omit<FetchResponse, "body">,
 ): StreamItem {
   if (status === STREAM_ENDED_STATUS) return { kind: "end" };
-  checkApplied(queryOf(request, cursor), headers.get(APPLIED_HEADER));
   const id = request.more?.watch
     ? undefined
     : startOf(request, cursor, headers.get(POSITION_HEADER) ?? undefined);
   return { kind: "open", id, scope: headers.get(SCOPE_HEADER) ?? undefined };
-}
-
-/**
- * Returns an `unsupported` error if `failure` shows that the node is too old for signed subscription URLs
- * (tickets). A ticket takes the place of the `topic` parameter, so such a node complains that `topic` is
- * missing. Other errors are returned unchanged.
- */
-export function ticketFailure(failure: unknown): unknown {
-  const isOld = failure instanceof JangadaError && failure.message.includes("?topic= is missing");
-  return isOld ? unsupported("tickets") : failure;
 }
 
 /**
@@ -158,7 +133,7 @@ function httpRequest(request: StreamRequest, cursor: Cursor): Request {
   return withFilters(filters, { query: queryOf(request, cursor), headers, credentials, signal });
 }
 
-/** The most filters, and the most characters of them, that every release accepts in the URL of a stream. */
+/** The most filters, and the most characters of them, that a node accepts in the URL of a stream. */
 const URL_FILTERS_MAX = 64;
 const URL_FILTERS_LENGTH_MAX = 16_000;
 
@@ -171,12 +146,6 @@ export function withFilters(filters: readonly string[], request: Omit<Request, "
     return { ...request, method: "GET", path: "stream", query: { topic: filters, ...request.query } };
   const headers = { ...request.headers, "content-type": "application/json" };
   return { ...request, method: "POST", path: "stream", headers, body: JSON.stringify({ topics: filters }) };
-}
-
-/** Returns an `unsupported` error if the node is too old for `POST /stream`, and otherwise `failure`. */
-export function manyFiltersFailure(failure: unknown, { method }: Request): unknown {
-  const isOld = method === "POST" && hasCode(failure, "method_not_allowed");
-  return isOld ? unsupported("a stream with this many filters") : failure;
 }
 
 /**

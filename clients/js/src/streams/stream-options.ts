@@ -1,10 +1,9 @@
 /**
  * Defines the subscription options for replaying past messages (`last`, `since`), showing the client as
- * online (`presence`), stopping at a final message (`until`) and skipping outdated ones (`latest`). Also
- * checks that the node applied them, because older nodes silently ignore them.
+ * online (`presence`), stopping at a final message (`until`) and skipping outdated ones (`latest`).
  */
 
-import { hasCode, JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.js";
 import type { PublisherOptions } from "../messages/message.js";
 import type { Query } from "../requests/address.js";
 
@@ -65,13 +64,6 @@ export interface StreamParameters extends StreamOptions {
   readonly watch?: boolean | undefined;
 }
 
-/**
- * The SSE response header in which a node confirms which of the parameters `last`, `since`, `presence`,
- * `until`, `latest`, `publisher` and `watch` it applied. It lets the client detect an older node that ignores them.
- */
-export const APPLIED_HEADER = "jangada-applied";
-const CHECKED = ["last", "since", "presence", "until", "latest", "publisher", "watch"] as const;
-
 export function isReplay({ last, since }: ReplayOptions): boolean {
   return last !== undefined || since !== undefined;
 }
@@ -117,41 +109,5 @@ export function streamQuery(options: StreamParameters, isFirst: boolean): Query 
   };
 }
 
-/**
- * Throws `unsupported` if the node ignored a subscription parameter in `query`, such as `last` or `until`.
- * Older nodes do so silently. `header` is the `jangada-applied` response header, which lists the parameters
- * that took effect.
- */
-export function checkApplied(query: Query, header: string | null | undefined): void {
-  const applied = header?.split(/, */) ?? [];
-  const ignored = CHECKED.find((name) => query[name] !== undefined && !applied.includes(name));
-  if (ignored !== undefined) throw unsupported(`"${ignored}"`);
-}
-
 export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
-
-export function unsupported(what: string): JangadaError {
-  return new JangadaError("unsupported", `the node is too old for ${what}: upgrade all nodes`);
-}
-
-/**
- * Returns whether an older node has rejected a request for a query parameter or a body field that it does not
- * know. It does so in most POST requests, and ignores the parameter in a GET.
- */
-export function isUnknownInput(failure: unknown, name: string): boolean {
-  if (!(failure instanceof JangadaError) || failure.code !== "invalid_request") return false;
-  const { message } = failure;
-  return message.startsWith(`?${name}= is unknown`) || message.endsWith(`Unrecognized key: "${name}"`);
-}
-
-/**
- * Returns a `catch` handler that throws `unsupported` if the node is too old to have the route, the method or
- * the option `publisher`, and rethrows any other error.
- */
-export function orUnsupported(what: string): (failure: unknown) => never {
-  return (failure) => {
-    if (isUnknownInput(failure, "publisher")) throw unsupported('"publisher"');
-    throw hasCode(failure, "not_found", "method_not_allowed") ? unsupported(what) : failure;
-  };
-}

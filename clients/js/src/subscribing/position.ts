@@ -6,15 +6,8 @@ import { TIMEOUT_MS, withFailover } from "../requests/ask.js";
 import { Exchange, type Request } from "../requests/exchange.js";
 import type { Cancellable } from "../requests/managing.js";
 import type { Nodes } from "../requests/nodes.js";
-import { manyFiltersFailure, POSITION_HEADER, STREAM_TYPES, withFilters } from "../streams/read-stream.js";
-import {
-  APPLIED_HEADER,
-  checkApplied,
-  isReplay,
-  type ReplayOptions,
-  replayQuery,
-  unsupported,
-} from "../streams/stream-options.js";
+import { POSITION_HEADER, STREAM_TYPES, withFilters } from "../streams/read-stream.js";
+import { isReplay, type ReplayOptions, replayQuery } from "../streams/stream-options.js";
 
 export interface PositionOptions extends ReplayOptions, Cancellable {}
 
@@ -58,12 +51,12 @@ async function positionAt(node: URL, request: Request): Promise<string> {
   const exchange = new Exchange(node, request);
   try {
     const { headers } = await exchange.begin();
-    checkApplied(request.query ?? {}, headers.get(APPLIED_HEADER));
     const id = headers.get(POSITION_HEADER);
-    if (id === null) throw unsupported("positions");
-    return id;
-  } catch (failure) {
-    throw manyFiltersFailure(failure, request);
+    if (id !== null) return id;
+    throw new JangadaError(
+      "bad_answer",
+      "the response has no header Jangada-Position: does a proxy remove it?",
+    );
   } finally {
     exchange.end();
   }

@@ -10,8 +10,8 @@ export interface Presence {
    */
   readonly user: string;
   /**
-   * Set if `user` is only what the payload says. Either no publisher was recorded, as by release 1.1.0, or
-   * somebody else, such as a back end, wrote the entry to a topic whose last level is that name.
+   * Set if `user` is only what the payload says. Either no publisher was recorded, or somebody else, such as a
+   * back end, wrote the entry to a topic whose last level is that name.
    */
   readonly isUnverified?: true;
   /** Who published the entry. It is present only with the option `publisher`. */

@@ -12,13 +12,7 @@ import { ask, withFailover } from "../requests/ask.js";
 import { Exchange, type Request } from "../requests/exchange.js";
 import type { Nodes } from "../requests/nodes.js";
 import { SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "../streams/read-stream.js";
-import {
-  APPLIED_HEADER,
-  checkApplied,
-  checkPresence,
-  orUnsupported,
-  streamQuery,
-} from "../streams/stream-options.js";
+import { checkPresence, streamQuery } from "../streams/stream-options.js";
 
 export interface RawRequest extends Omit<Request, "credentials" | "path"> {
   /** Replaces the global `fetch`, unless the client has a `fetch` of its own. */
@@ -72,13 +66,9 @@ function open(nodes: Nodes, credentials: Credentials, request: RawRequest): Prom
   const openAt = async (node: URL): Promise<RawStream> => {
     const exchange = new Exchange(node, { ...request, path: "stream", credentials });
     try {
-      const response = await exchange
-        .begin()
-        .catch(orUnsupported("many topics, or topics with their own start"));
-      const hasEnded = response.status === STREAM_ENDED_STATUS;
-      if (!hasEnded) checkApplied(request.query ?? {}, response.headers.get(APPLIED_HEADER));
+      const response = await exchange.begin();
       return {
-        hasEnded,
+        hasEnded: response.status === STREAM_ENDED_STATUS,
         chunks: exchange.bytesOf(response, SILENCE_MS_MAX),
         close: () => exchange.end(),
         failOver: () => nodes.leave(node),
@@ -88,13 +78,9 @@ function open(nodes: Nodes, credentials: Credentials, request: RawRequest): Prom
       throw failure;
     }
   };
-  // During a rolling upgrade, another node may support what this one does not.
-  let refusals = 0;
   const isFinal = (failure: JangadaError): boolean => {
-    if (failure.code === "unsupported") refusals += 1;
-    else request.onRetry(failure);
-    return refusals >= nodes.count;
+    request.onRetry(failure);
+    return false;
   };
-  const options = { signal: request.signal, temporaryCode: "unsupported", isFinal };
-  return withFailover(nodes, openAt, options, Number.POSITIVE_INFINITY);
+  return withFailover(nodes, openAt, { signal: request.signal, isFinal }, Number.POSITIVE_INFINITY);
 }

@@ -11,7 +11,6 @@ const listeners = new Set<Listener>();
 /** The broadcast channel to the other tabs. It is open only while there are listeners. */
 let others: Channel | undefined;
 
-/** Tabs with an older client send `null`. */
 function tellListeners(hasUserLeft: unknown): void {
   for (const listener of [...listeners]) listener(hasUserLeft === true);
 }

@@ -9,8 +9,8 @@ import * as z from "zod";
 import { asError, systemCode } from "../../../../common/errors.js";
 import { noteWarning } from "../../base/output.js";
 
-/** Stands for the id of a cluster that did not tell it. Release 1.2.0 neither told nor recorded ids. */
-export const UNKNOWN_CLUSTER = "";
+/** The key of the entries whose cluster was not recorded. */
+const UNKNOWN_CLUSTER = "";
 
 const entriesSchema = z.array(z.string());
 /** The entries by cluster id. Release 1.2.0 wrote a single list. */
@@ -41,9 +41,8 @@ export class AccessRecord {
       if (systemCode(error) !== "ENOENT")
         noteWarning(`${this.#path} is unreadable, so the import cannot tell which users and grants are new`);
     }
-    this.knowsCluster = clusterId !== UNKNOWN_CLUSTER && clusterId in this.#byCluster;
-    const unassigned = clusterId === UNKNOWN_CLUSTER ? this.all : this.#byCluster[UNKNOWN_CLUSTER];
-    this.own = (this.knowsCluster ? this.#byCluster[clusterId] : unassigned) ?? [];
+    this.knowsCluster = clusterId in this.#byCluster;
+    this.own = this.#byCluster[this.knowsCluster ? clusterId : UNKNOWN_CLUSTER] ?? [];
   }
 
   /** Replaces this cluster's entries. A failure is only a warning, because the import itself has succeeded. */

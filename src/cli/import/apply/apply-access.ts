@@ -3,7 +3,6 @@
  * removed there.
  */
 
-import { hasCode } from "../../../../clients/js/src/base/errors.js";
 import { type AccessGrant, ADMINS, EVERYONE, USERS } from "../../../base/access/model.js";
 import { whyNoMatch } from "../../../base/access/unmatchable.js";
 import type { Imported, MosquittoFiles } from "../../../services/security/mosquitto-files.js";
@@ -15,7 +14,7 @@ import { clusterOf } from "../../remote/node-facts.js";
 import { formatAclReport } from "../plan/acl-report.js";
 import type { Plan } from "../plan/plan.js";
 import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
-import { AccessRecord, UNKNOWN_CLUSTER } from "./access-record.js";
+import { AccessRecord } from "./access-record.js";
 import { abbreviateNames, type ImportRun } from "./run.js";
 
 const userEntry = (name: string): string => `user ${name}`;
@@ -41,9 +40,9 @@ export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: stri
   const rules = present.deny ?? [];
   const admins = new Set(present.users.flatMap(({ name, groups }) => (groups?.includes(ADMINS) ? name : [])));
   const sharedGrants = present.grants.filter(({ to }) => to === USERS || to === EVERYONE);
-  const deny = (await supportsDenyRules(base)) ? { admins, denials: rules, sharedGrants } : undefined;
+  const deny = { admins, denials: rules, sharedGrants };
   const imported = translated(filesOf(auth, [...lines.values()], hasGrants), hashes.keys(), deny);
-  noteClusterDifferences(plan, imported, deny !== undefined);
+  noteClusterDifferences(plan, imported);
   const { changes } = imported;
   const allDenials = changes.flatMap((one) => (one.op === "deny" ? [one] : []));
   const allGrants = changes.flatMap((one) => (one.op === "grant" ? [one] : []));
@@ -58,7 +57,7 @@ export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: stri
     ...rules.map(denyEntry),
   ]);
   const others = [...lines].filter(([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim());
-  const record = new AccessRecord(settingsPath, await clusterIdOf(base));
+  const record = new AccessRecord(settingsPath, (await clusterOf(base, true)).clusterId);
   // A cluster keeps its id if it is created anew, and gets another if it is restored, so look for traces of an
   // import. Hashes are salted, so an identical one is such a trace. A name from another cluster's import is
   // not, because a new cluster's administrator often has the name of a mosquitto user.
@@ -112,37 +111,18 @@ export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: stri
     );
 }
 
-/** Returns whether the cluster's version has deny rules, by asking for a dry run of an empty import. */
-async function supportsDenyRules(base: URL): Promise<boolean> {
-  try {
-    return (await importAccess(base, { acl: NO_PERMISSIONS, dryRun: true })).denyRules !== undefined;
-  } catch (failure) {
-    // A release without dry runs rejects the request.
-    if (hasCode(failure, "invalid_request")) return false;
-    throw failure;
-  }
-}
-
 /**
  * Prints the ACL lines that work differently in this cluster and are not in the plan's report. That report
- * assumes a new cluster, whereas this one may have an older version, or users and deny rules of its own.
+ * assumes a new cluster, whereas this one may have users and deny rules of its own.
  */
-function noteClusterDifferences({ auth, rules }: Plan, imported: Imported, hasDenyRules: boolean): void {
+function noteClusterDifferences({ auth, rules }: Plan, imported: Imported): void {
   if (auth.acl === undefined || rules === undefined) return;
-  if (!hasDenyRules && rules.changes.some(({ op }) => op === "deny"))
-    noteWarning(
-      "this cluster's version has no deny rules, so unlike in the report above, the import leaves out the lines that a deny line restricts; upgrade every member, start it without --max-cluster-version, and import again",
-    );
   const reported = new Set(rules.differences.map(({ line, detail }) => `${line} ${detail}`));
   const differences = imported.differences.filter(({ line, detail }) => !reported.has(`${line} ${detail}`));
   if (differences.length === 0) return;
   const differenceCount = imported.differenceCount - imported.differences.length + differences.length;
   for (const line of formatAclReport(auth.acl.path, { differences, differenceCount }))
     process.stderr.write(`${oneLine(line)}\n`);
-}
-
-async function clusterIdOf(base: URL): Promise<string> {
-  return (await clusterOf(base, true)).clusterId || UNKNOWN_CLUSTER;
 }
 
 async function importAll(base: URL, files: MosquittoFiles): Promise<void> {

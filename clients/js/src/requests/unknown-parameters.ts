@@ -1,0 +1,19 @@
+/** Detects a node that does not know an option of a stream, as happens during a rolling upgrade. */
+
+import { JangadaError } from "../base/errors.js";
+import type { FetchResponse } from "../credentials/credentials.js";
+import type { Query } from "./address.js";
+
+/** The response header in which a node lists unknown query parameters, as in `ttl; nearest=expires, colour`. */
+const HEADER = "jangada-unknown-parameters";
+
+/**
+ * Throws `unsupported` if the node does not know a parameter in `query`. It ignores such a parameter in a read, and
+ * would send other events than were asked for. Other names do not count, because a proxy may add parameters.
+ */
+export function checkKnownParameters(query: Query, { headers }: FetchResponse): void {
+  const listed = headers.get(HEADER)?.split(", ") ?? [];
+  const unknown = listed.map((entry) => entry.replace(/;.*/, "")).find((name) => query[name] !== undefined);
+  if (unknown !== undefined)
+    throw new JangadaError("unsupported", `the node is too old for "${unknown}": upgrade all nodes`);
+}
