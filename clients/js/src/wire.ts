@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: a1e05bcdaa36b8c337a36e57f0581e7e92e28b127d5a056297fb448c80140e0d
+ * Hash of the schemas and these types: 8578237882445c41ea7671642901b605fd41a1312e1a3f1e4c8163060911862b
  */
 export interface components {
     schemas: {
@@ -179,7 +179,7 @@ export interface components {
                 /** What the member is doing; null once it is done. */
                 readonly pending: string | null;
             }[];
-            /** The members that did not respond, because they are down or run an older release. */
+            /** The members that did not respond, because they are down or busy. */
             readonly unanswered: readonly string[];
         };
         readonly TreePage: {
@@ -532,7 +532,7 @@ export interface components {
                 readonly leftMs: number;
                 readonly cause: string;
             }[];
-            /** The members that did not respond, because they are down or run an older release. */
+            /** The members that did not respond, because they are down or busy. */
             readonly unanswered: readonly string[];
         };
         readonly RetentionReason: {
@@ -1290,8 +1290,8 @@ export interface components {
         readonly Overview: {
             readonly nodeId: string;
             readonly at: number;
-            /** The current cluster version. Omitted by releases before 1.0. */
-            readonly behaviour?: number;
+            /** The current cluster version. */
+            readonly behaviour: number;
             /** The current problems, most severe first. */
             readonly problems: readonly {
                 readonly kind: string;
@@ -1307,9 +1307,9 @@ export interface components {
                 /** The affected topics that the caller may read. */
                 readonly topics: readonly string[];
             }[];
-            readonly tolerance?: components["schemas"]["Tolerance"];
-            /** When the last good backup was completed, in milliseconds since 1970, or null if none is known. Omitted by older releases. */
-            readonly lastBackupAt?: number | null;
+            readonly tolerance: components["schemas"]["Tolerance"];
+            /** When the last good backup was completed, in milliseconds since 1970, or null if none is known. */
+            readonly lastBackupAt: number | null;
             readonly now: components["schemas"]["OverviewPoint"];
             readonly history: {
                 readonly stepMs: number;
@@ -1319,7 +1319,7 @@ export interface components {
                 readonly id: string;
                 readonly role: string;
                 readonly alive: boolean;
-                /** The node's software version. Omitted if the node did not respond or runs a release before 1.0. */
+                /** The node's software version. Omitted if the node did not respond. */
                 readonly build?: {
                     readonly version: string;
                     /** The highest cluster version that this build supports. */
@@ -1330,10 +1330,10 @@ export interface components {
                 /** The node's current statistics. Null if it did not respond, in which case its clients are omitted. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
-            /** The cluster's edges, identified by name. Omitted by older releases. */
-            readonly edges?: readonly {
+            /** The cluster's edges, identified by name. */
+            readonly edges: readonly {
                 readonly id: string;
-                /** The node's software version. Omitted if the node did not respond or runs a release before 1.0. */
+                /** The node's software version. Omitted if the node did not respond. */
                 readonly build?: {
                     readonly version: string;
                     /** The highest cluster version that this build supports. */
@@ -1345,7 +1345,7 @@ export interface components {
             readonly publishers: readonly components["schemas"]["OverviewClient"][];
             readonly subscribers: readonly components["schemas"]["OverviewClient"][];
             readonly slow: readonly components["schemas"]["OverviewClient"][];
-            /** The publishers that send more than their share of a busy node. Omitted by older releases. */
+            /** The publishers that send more than their share of a busy node. Omitted by release 1.3.0. */
             readonly slowed?: readonly components["schemas"]["OverviewClient"][];
             /** The shared subscriptions with the highest lag. */
             readonly shares: readonly {
@@ -1357,8 +1357,8 @@ export interface components {
                 /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
             }[];
-            /** The consumers that most need attention: those that are inactive or have dead letters first, then by lag. Omitted by older releases. */
-            readonly consumers?: readonly {
+            /** The consumers that most need attention: those that are inactive or have dead letters first, then by lag. */
+            readonly consumers: readonly {
                 readonly name: string;
                 /** The consumer's state: one of active, paused, down, unauthorized. */
                 readonly state: string;
@@ -1372,8 +1372,8 @@ export interface components {
                 /** The number of dead letters that have not been redriven. */
                 readonly dead: number;
             }[];
-            /** The retention rules whose filters the caller may read, starting with those that have problems. Omitted by older releases. */
-            readonly retention?: readonly {
+            /** The retention rules whose filters the caller may read, starting with those that have problems. */
+            readonly retention: readonly {
                 readonly filter: string;
                 /** The maximum message age. Null means no limit, as it does for `bytes` and `last`. */
                 readonly ageMs: number | null;
@@ -1400,7 +1400,7 @@ export interface components {
                 };
             }[];
         };
-        /** The cluster's fault tolerance, which older releases omit. It counts only voters that can store a write and are connected to each other. */
+        /** The cluster's fault tolerance. It counts only voters that can store a write and are connected to each other. */
         readonly Tolerance: {
             /** How many more members may fail, whichever they are, without stopping writes. -1 if there is no quorum. */
             readonly failures: number;
@@ -1446,7 +1446,7 @@ export interface components {
             readonly lagExact: boolean;
             /** The change in lag, in messages per second, or null if unknown. */
             readonly lagTrend: number | null;
-            /** The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by older releases. */
+            /** The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by release 1.3.0. */
             readonly slowedRatio?: number;
         };
         readonly Status: {
@@ -1837,14 +1837,14 @@ export interface components {
                     /** For a disconnect in a client report, when the client next connected. */
                     readonly reconnectedAt?: number;
                 } | null;
-                /** Whether several devices are using this client id. Omitted by older releases. */
-                readonly sharedId?: boolean;
+                /** Whether several devices are using this client id. */
+                readonly sharedId: boolean;
             }[];
             /** Whether more than `limit` clients match. */
             readonly more: boolean;
             /** The node that served this request. */
             readonly nodeId: string;
-            /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */
+            /** The nodes and edges that did not respond because they, or one of their workers, are down or timed out. Only session data is available for their clients. */
             readonly unanswered: readonly string[];
         };
         readonly ClientReport: {
@@ -2007,7 +2007,7 @@ export interface components {
                 /** How to fix the problem. Empty if no action is needed. */
                 readonly remedy: string;
             };
-            /** Present for an MQTT client. Omitted by older releases. */
+            /** Present for an MQTT client. */
             readonly history?: {
                 /** Whether `events` includes the connects and disconnects stored under `$clients/`. */
                 readonly durable: boolean;
@@ -2016,7 +2016,7 @@ export interface components {
             };
             /** The node that served this request. */
             readonly nodeId: string;
-            /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */
+            /** The nodes and edges that did not respond because they, or one of their workers, are down or timed out. Only session data is available for their clients. */
             readonly unanswered: readonly string[];
         };
         readonly Trace: {
@@ -2024,7 +2024,7 @@ export interface components {
             /** The id of the topic's previous message, or null if none is stored. */
             readonly previous: string | null;
             readonly deliveries: readonly components["schemas"]["TracedDelivery"][];
-            /** The connected MQTT clients without a persistent session that are subscribed to the topic now. Their acknowledgements are not recorded. Present on the first page of a trace without `client`. Omitted by older releases. */
+            /** The connected MQTT clients without a persistent session that are subscribed to the topic now. Their acknowledgements are not recorded. Present on the first page of a trace without `client`. */
             readonly cleanSessions?: {
                 /** The first `limit` of them, by client id. */
                 readonly clients: readonly components["schemas"]["TracedDelivery"][];
@@ -2074,7 +2074,7 @@ export interface components {
         };
         readonly Cluster: {
             /** The same on all members. A cluster that is restored or recovered gets a new id. */
-            readonly clusterId?: string;
+            readonly clusterId: string;
             readonly nodeId: string;
             readonly leaderId: string;
             readonly term: number;
