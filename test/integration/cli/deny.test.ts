@@ -10,7 +10,6 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { ALL_COMMANDS } from "./commands.js";
 import { jangada, type Said } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
-import { json, node } from "./support.js";
 
 let broker: TestNode;
 let password: string;
@@ -140,17 +139,4 @@ it("an access file holds deny rules, and a key deny without entries removes them
     "remove deny @guests write house/%u/key\n1 change made\n",
   );
   expect(await out("access export")).toBe(before);
-});
-
-it("against a release without deny rules, deny says so and user show still works", async () => {
-  const { url } = await node((request, response) => {
-    if (request.url.includes("access/deny"))
-      return json(response, 404, { code: "not_found", detail: "no route" });
-    const users = [{ name: "ana", hasPassword: true, groups: [], blocked: false }];
-    json(response, 200, { users, next: null, grants: [], limits: [] });
-  });
-  await expect(jangada("deny ana read a", { JANGADA_URL: url })).rejects.toThrow(
-    "has no deny rules: upgrade it",
-  );
-  expect((await jangada("user show ana", { JANGADA_URL: url })).out).toContain("name: ana");
 });

@@ -14,7 +14,7 @@ import { clusterOf } from "../../remote/node-facts.js";
 import { formatAclReport } from "../plan/acl-report.js";
 import type { Plan } from "../plan/plan.js";
 import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
-import { AccessRecord, UNKNOWN_CLUSTER } from "./access-record.js";
+import { AccessRecord } from "./access-record.js";
 import { abbreviateNames, type ImportRun } from "./run.js";
 
 const userEntry = (name: string): string => `user ${name}`;
@@ -57,7 +57,7 @@ export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: stri
     ...rules.map(denyEntry),
   ]);
   const others = [...lines].filter(([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim());
-  const record = new AccessRecord(settingsPath, await clusterIdOf(base));
+  const record = new AccessRecord(settingsPath, (await clusterOf(base, true)).clusterId);
   // A cluster keeps its id if it is created anew, and gets another if it is restored, so look for traces of an
   // import. Hashes are salted, so an identical one is such a trace. A name from another cluster's import is
   // not, because a new cluster's administrator often has the name of a mosquitto user.
@@ -123,10 +123,6 @@ function noteClusterDifferences({ auth, rules }: Plan, imported: Imported): void
   const differenceCount = imported.differenceCount - imported.differences.length + differences.length;
   for (const line of formatAclReport(auth.acl.path, { differences, differenceCount }))
     process.stderr.write(`${oneLine(line)}\n`);
-}
-
-async function clusterIdOf(base: URL): Promise<string> {
-  return (await clusterOf(base, true)).clusterId || UNKNOWN_CLUSTER;
 }
 
 async function importAll(base: URL, files: MosquittoFiles): Promise<void> {
