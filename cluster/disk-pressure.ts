@@ -107,7 +107,7 @@ export interface DiskPressureOptions {
    */
   readonly space: Space | undefined;
   readonly calls: Pick<Calls, "call" | "handle">;
-  readonly core: Pick<RaftCore, "isLeader" | "leaderId" | "applied" | "lastIndex" | "transferLeader">;
+  readonly core: Pick<RaftCore, "isLeader" | "leaderId" | "applied" | "lastIndex">;
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] };
   readonly isAlive: (member: NodeId) => boolean;
   readonly isReceiving: () => boolean;
@@ -136,7 +136,7 @@ const TIMEOUT_MS = 1_000;
 const REPORT_TICKS = 20;
 /**
  * How many Raft ticks a member waits before it repeats an expensive attempt to recover from a full disk. Such
- * attempts include transferring leadership, taking a snapshot, and making the leader resend entries.
+ * attempts include taking a snapshot, and making the leader resend entries.
  */
 const RETRY_TICKS = 60;
 /**
@@ -190,7 +190,7 @@ export class DiskPressure {
   #isCatchingUp = false;
   #lastReported = "";
   #ticks = 0;
-  readonly #dueAtTick = { handover: 0, refresh: 0, offer: 0, heartbeat: 0, shed: 0 };
+  readonly #dueAtTick = { refresh: 0, offer: 0, heartbeat: 0, shed: 0 };
 
   constructor(options: DiskPressureOptions) {
     this.#options = options;
@@ -371,7 +371,7 @@ export class DiskPressure {
   }
 
   tick(): void {
-    const { space, core } = this.#options;
+    const { space } = this.#options;
     if (space === undefined) return;
     this.#ticks += 1;
     this.#count();
@@ -380,7 +380,6 @@ export class DiskPressure {
     if (this.#lackedBytes !== null) this.#tryResume(space, this.#lackedBytes);
     else if (this.#isPaused && !this.#isCatchingUp) void this.#catchUp(space);
     if (this.#lackedBytes === null || this.#isGroupFull) this.#holdsEntries = false;
-    if (core.isLeader && this.#isDispensable && space.disk().state !== "ok") this.#handOver();
     this.#sendReports(space);
   }
 
@@ -463,12 +462,6 @@ export class DiskPressure {
     space.onPaused(false);
   }
 
-  #handOver(): void {
-    const applied = (voter: NodeId): LogIndex => this.#reports.get(voter)?.applied ?? 0;
-    const [furthest] = this.#votersWithFreeSpace().sort((a, b) => applied(b) - applied(a));
-    if (furthest !== undefined && this.#isDue("handover")) this.#options.core.transferLeader(furthest);
-  }
-
   #count(): void {
     const withFreeSpace = this.#votersWithFreeSpace();
     this.#isDispensable = this.#isMajority(withFreeSpace.filter((voter) => voter !== this.#options.id));
@@ -491,7 +484,7 @@ export class DiskPressure {
     return voters.length > this.#options.members().voters.length / 2;
   }
 
-  #isDue(attempt: "handover" | "refresh" | "offer" | "heartbeat" | "shed"): boolean {
+  #isDue(attempt: "refresh" | "offer" | "heartbeat" | "shed"): boolean {
     if (this.#ticks < this.#dueAtTick[attempt]) return false;
     this.#dueAtTick[attempt] = this.#ticks + RETRY_TICKS;
     return true;

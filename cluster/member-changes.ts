@@ -37,6 +37,8 @@ export interface MemberChangesOptions {
    */
   readonly propose: (change: MembershipChange) => LogIndex | null;
   readonly transferLeader: (to: NodeId) => void;
+  /** Returns the voter that should lead in place of this node, or `undefined` if no other is alive. */
+  readonly successor: () => NodeId | undefined;
   /**
    * Returns the address of member `id` and the random id of its data directory, as the member stated them
    * when it connected. Returns `undefined` if it has not connected yet. `id` may also be this node.
@@ -128,7 +130,7 @@ export class MemberChanges {
   }
 
   /**
-   * Transfers leadership to `to`, or to the most up-to-date reachable voter if `to` is "". Returns the new
+   * Transfers leadership to `to`, or to the fittest reachable voter if `to` is "". Returns the new
    * leader's id. Rejects with `transfer_failed`, `member_unknown` or `no_leader`.
    *
    * A transfer can fail while the target node is starting or lagging, because that node must first apply the
@@ -389,15 +391,13 @@ export class MemberChanges {
 
   async #transfer(params: CallParams): Promise<{ readonly params: CallParams }> {
     this.#assertLeads();
-    const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
+    const { id, status, isAlive, monotonicMs, after, transferLeader, successor } = this.#options;
     const { failedAt } = params;
-    // Chooses the new leader for a leadership transfer that names no target: normally the most up-to-date
-    // voter.
-    //
     // A retried request says which leader it was first sent to (`failedAt`). If that was another node,
     // leadership has already moved as requested, so this node (`id`) stays the leader.
-    const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
+    const unnamed = (): NodeId | undefined => ((failedAt ?? id) === id ? successor() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
+    if (to === undefined) throw new ClusterError("transfer_failed", "no other voter is alive");
     if (to === id) return { params: { leaderId: id } };
     const { current, roster } = this.#options.membership;
     const isVoter = current.voters.includes(to);
@@ -417,16 +417,6 @@ export class MemberChanges {
       await pause(after, PAUSE_MS);
     }
     throw new ClusterError("transfer_failed", `node ${to} did not take over as leader in time`);
-  }
-
-  #furthestVoter(): NodeId {
-    const { id, status, membership, isAlive } = this.#options;
-    const { progress } = status();
-    const others = membership.current.voters.filter((voter) => voter !== id && isAlive(voter));
-    const match = (voter: NodeId): LogIndex => progress.get(voter)?.match ?? 0;
-    const best = others.sort((a, b) => match(b) - match(a))[0];
-    if (best === undefined) throw new ClusterError("transfer_failed", "no other voter is alive");
-    return best;
   }
 
   #checkQuorumWithout(id: NodeId): void {

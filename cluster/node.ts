@@ -19,6 +19,7 @@ import { type CoreStatus, RaftCore } from "./engine/raft-core.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { Heartbeats } from "./heartbeats.js";
 import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.js";
+import { Leadership } from "./leadership.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
 import { mustWaitForSnapshot, RaftMembership } from "./membership.js";
@@ -74,8 +75,7 @@ export class RaftNode {
   readonly diskHealth: DiskHealth;
   readonly copyGuard: CopyGuard;
   readonly stalledLeader: StalledLeader;
-  /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
-  maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
+  readonly leadership: Leadership;
   readonly #options: RaftNodeOptions;
   readonly #membership = new RaftMembership();
   readonly #core: RaftCore;
@@ -126,6 +126,7 @@ export class RaftNode {
       lastIndex: () => options.log.lastIndex(),
       propose: (change) => this.#core.proposeChange(change),
       transferLeader: (to) => this.#core.transferLeader(to),
+      successor: () => this.leadership.successor(),
       met: (member) => this.#knownPeers.get(member),
       onMoved: (member, address) => {
         this.#knownPeers.expect(new Map([[member, address]]));
@@ -151,7 +152,7 @@ export class RaftNode {
     this.#sender = new SnapshotSender({
       ...shared,
       bytesPerSecondMax: limits.snapshotBytesPerSecondMax,
-      maySend: (member) => this.maySendSnapshot(member),
+      maySend: (member) => this.leadership.maySendSnapshot(member),
       onFailed: (member) => this.#core.reportSnapshot(member, "failed"),
       onInstalled: (member) => this.#core.reportSnapshot(member, "installed"),
       onDamaged: (error) => this.#keeper?.renew(error),
@@ -168,6 +169,16 @@ export class RaftNode {
       onReady: (offer) => this.#loop?.offer(offer),
     });
     this.diskPressure = this.#createDiskPressure();
+    this.leadership = new Leadership({
+      ...shared,
+      electionMs,
+      core: this.#core,
+      voters: () => this.#membership.current.voters,
+      catchUps: this.catchUps,
+      diskPressure: this.diskPressure,
+      diskHealth: this.diskHealth,
+      transfer: (to) => this.#changes.transfer(to),
+    });
     this.copyGuard = new CopyGuard({
       ...options,
       calls: this.calls,
@@ -553,6 +564,7 @@ export class RaftNode {
     if (this.#core.mustHandOver && !isTransferring) void this.handOver();
     this.#sender.settle((peer) => progress.get(peer)?.awaitsSnapshot === true);
     this.catchUps.sample({ progress, commit });
+    this.leadership.check();
   }
 
   #reportLeader(): void {

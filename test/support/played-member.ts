@@ -7,13 +7,15 @@ import {
   type Roster,
   type RosterMember,
 } from "../../cluster/base/types.js";
+import { DiskHealth } from "../../cluster/disk-health.js";
 import type { MemberProgress } from "../../cluster/engine/patches/engine-state.js";
 import type { CoreStatus } from "../../cluster/engine/raft-core.js";
 import type { MetPeer } from "../../cluster/known-peers.js";
+import { Leadership } from "../../cluster/leadership.js";
 import { MemberChanges } from "../../cluster/member-changes.js";
 import { RaftMembership } from "../../cluster/membership.js";
 import type { CallingPeers } from "./calling-peers.js";
-import { type HandTicker, turnOfLoop } from "./memory-group.js";
+import { type HandTicker, TICK_MS, turnOfLoop } from "./memory-group.js";
 
 export const member = (id: string, tag = `t${id}`, wantsVote = true): RosterMember => ({
   peer: `h${id}:1`,
@@ -58,6 +60,19 @@ export class PlayedMember {
     this.leaderId = leaderId;
     this.membership.reset(1, { ...EMPTY_CONF_STATE, voters, roster });
     for (const voter of voters) this.progress.set(voter, { match: 100, awaitsSnapshot: false });
+    const leadership = new Leadership({
+      id,
+      core: { isLeader: true, term: 1, status: () => this.status() },
+      voters: () => this.membership.current.voters,
+      isAlive: (other) => !this.dead.has(other),
+      catchUps: { of: () => undefined },
+      diskPressure: { diskOf: () => undefined },
+      diskHealth: new DiskHealth(peers.ticker, TICK_MS, () => undefined),
+      transfer: (to) => this.changes.transfer(to),
+      electionMs: 1_000,
+      monotonicMs: peers.ticker.monotonicMs,
+      onWarning: () => undefined,
+    });
     this.changes = new MemberChanges({
       id,
       calls: peers.join(id),
@@ -66,6 +81,7 @@ export class PlayedMember {
       lastIndex: () => this.lastIndex,
       propose: (change) => this.#propose(change),
       transferLeader: (to) => this.transfers.push(to),
+      successor: () => leadership.successor(),
       met: (other) => this.met.get(other),
       onMoved: (other, address) => this.told.set(other, address),
       isAlive: (other) => !this.dead.has(other),

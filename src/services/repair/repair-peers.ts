@@ -1,18 +1,18 @@
 /**
  * The peer RPCs used by a member with corrupt files: fetching intact message blocks from other members, and
- * asking whether another member is healthy enough to become the leader.
+ * asking whether another member has corrupt files too.
  */
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
 import type { RaftNode } from "../../../cluster/node.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
-import { systemCode } from "../../../common/errors.js";
 import type { BlockQuery, BlockSource, Repairs } from "../../store/repairs.js";
 
 const BLOCKS = "message-blocks";
 const IS_DAMAGED = "is-damaged";
 const BLOCKS_TIMEOUT_MS = 10_000;
-const IS_DAMAGED_TIMEOUT_MS = 2_000;
+/** This is shorter than a follower waits for its snapshot, because the leader asks before it sends one. */
+const IS_DAMAGED_TIMEOUT_MS = 1_000;
 
 export interface RepairPeersOptions {
   readonly nodeId: string;
@@ -27,7 +27,6 @@ export interface RepairPeersOptions {
 
 export class RepairPeers {
   readonly #options: RepairPeersOptions;
-  #isHandingOver = false;
   #isStopped = false;
 
   constructor(options: RepairPeersOptions) {
@@ -63,26 +62,12 @@ export class RepairPeers {
     });
   }
 
-  /**
-   * Transfers leadership away from this member. The target must be a voter with intact files and free disk
-   * space, so that leadership does not keep moving when every member is unhealthy. Never rejects.
-   */
-  async handOver(): Promise<void> {
-    const { raft, nodeId } = this.#options;
-    if (!raft.isLeader || this.#isHandingOver) return;
-    this.#isHandingOver = true;
-    const { voters, progress, commit } = raft.status();
-    // Skip voters that are catching up, because a transfer blocks all writes until its target has caught up.
-    const isCurrent = (voter: string): boolean =>
-      (progress.get(voter)?.match ?? 0) >= commit || raft.catchUps.of(voter) === undefined;
-    const match = (voter: string): number => progress.get(voter)?.match ?? 0;
-    const others = voters.filter((voter) => voter !== nodeId && isCurrent(voter));
-    for (const voter of others.sort((a, b) => match(b) - match(a))) {
-      if (!(await this.#isFit(voter))) continue;
-      if (raft.isLeader && !this.#isStopped) await raft.changes.transfer(voter).catch(() => undefined);
-      break;
-    }
-    this.#isHandingOver = false;
+  /** Asks a member whether it has corrupt files. Resolves to `null` if it does not respond. */
+  isDamaged(member: string): Promise<boolean | null> {
+    return this.#options.raft.calls.call(member, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
+      ({ params }) => params["isDamaged"] !== false,
+      () => null,
+    );
   }
 
   stop(): void {
@@ -93,18 +78,6 @@ export class RepairPeers {
 
   #isAlive(member: string): boolean {
     return this.#options.raft.peers().some(({ id, isAlive }) => id === member && isAlive);
-  }
-
-  async #isFit(voter: string): Promise<boolean> {
-    const { calls, diskPressure } = this.#options.raft;
-    if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
-    return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
-      ({ params }) => params["isDamaged"] === false,
-      // A voter on an older release cannot say whether its files are corrupt, and responds with
-      // `call_failed`. Let it become leader anyway. The check keeps two corrupt members from handing
-      // leadership back and forth, and an older release never gives up leadership because of corruption.
-      (error: unknown) => systemCode(error) === "call_failed",
-    );
   }
 }
 

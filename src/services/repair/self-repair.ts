@@ -164,6 +164,11 @@ export class SelfRepair implements DamageControl, MemberService {
     return this.#logged.size;
   }
 
+  /** See `RepairPeers.isDamaged`. */
+  isPeerDamaged(member: string): Promise<boolean | null> {
+    return this.#peers.isDamaged(member);
+  }
+
   report(): DamageReport {
     const { isAsked: checking, checkedAt } = this.scrubber;
     return {
@@ -331,7 +336,7 @@ export class SelfRepair implements DamageControl, MemberService {
     const { raft, storage } = this.#options;
     await this.#repairs?.examine();
     this.#logChanges();
-    if (this.damagedFiles > 0) void this.#peers.handOver();
+    if (this.damagedFiles > 0) raft.leadership.check();
     // A corrupt message cannot be fetched from a peer if retention has already removed it on all other
     // members. Let the repair drop such messages without the usual confirmation from an operator, since the
     // rest of the cluster no longer keeps them either.

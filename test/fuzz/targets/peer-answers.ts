@@ -152,6 +152,7 @@ async function change({ calls, timers, given }: Asker, choice: number): Promise<
   const changes = new MemberChanges({
     ...{ id: "2", calls, membership, status, lastIndex: () => APPLIED },
     ...{ propose: () => null, transferLeader: () => undefined, met: () => undefined, isAlive: () => true },
+    successor: () => undefined,
     onMoved: () => undefined,
     mayVote: () => true,
     after: timers.after.bind(timers),

@@ -103,6 +103,7 @@ async function run(input: Buffer): Promise<void> {
       return index;
     },
     transferLeader: () => undefined,
+    successor: () => "2",
     met: () => undefined,
     onMoved: (id, address) => moved.push([id, address]),
     isAlive: (id) => id !== "3",

@@ -1,53 +1,75 @@
 /** Runs this build's code for handing over leadership on a member of the model. */
-import { silentLogger as logger } from "../../../../src/base/runtime/logger.js";
-import { RepairPeers } from "../../../../src/services/repair/repair-peers.js";
-import { snapshotSourceCheck } from "../../../../src/services/retention/snapshot-source.js";
-import { SlowLeader } from "../../../../src/services/slow-leader.js";
-import type { PolicyFactory } from "./model.js";
+import { Leadership } from "../../../../cluster/leadership.js";
+import { createVoterFitness, type VoterFitnessOptions } from "../../../../src/services/voter-fitness.js";
+import type { ModelCluster, Policy } from "./model.js";
 
-export const policyOfThisBuild: PolicyFactory = (id, cluster) => {
+/** `overrides` replaces the model's answers to the leader's questions. */
+export function leadershipOf(
+  id: string,
+  cluster: ModelCluster,
+  overrides: Partial<VoterFitnessOptions> = {},
+): Leadership {
   const { clock, ids } = cluster;
-  const raft = {
-    get isLeader() {
-      return cluster.leaderId === id;
+  const leadership = new Leadership({
+    id,
+    core: {
+      get isLeader() {
+        return cluster.leaderId === id;
+      },
+      get term() {
+        return cluster.term;
+      },
+      status: () => ({
+        role: "leader",
+        leaderId: id,
+        term: cluster.term,
+        commit: 100,
+        applied: 100,
+        progress: cluster.progress(),
+        isTransferring: false,
+      }),
     },
-    status: () => ({ voters: ids, progress: cluster.progress(), commit: 100 }),
-    peers: () =>
-      ids.filter((it) => it !== id).map((it) => ({ id: it, isAlive: !cluster.faultsOf(it).isDown })),
-    catchUps: { of: (it: string) => (cluster.isCaughtUp(it) ? undefined : {}) },
-    diskPressure: { diskOf: (it: string) => ({ state: cluster.faultsOf(it).isFull ? "full" : "ok" }) },
+    voters: () => ids,
+    isAlive: (member) => !cluster.faultsOf(member).isDown,
+    catchUps: {
+      of: (member) =>
+        cluster.isCaughtUp(member) ? undefined : { by: "log", bytesLeft: 1, bytesTotal: 1, secondsLeft: 1 },
+    },
+    diskPressure: {
+      diskOf: (member) => ({ state: cluster.faultsOf(member).isFull ? "full" : "ok", freeBytes: 1, totalBytes: 1 }),
+    },
     diskHealth: {
       get slowForMs() {
         return cluster.slowForMsOf(id);
       },
-      condition: () => ({ typicalMs: cluster.writeMsOf(id) }),
+      condition: () => ({ hungMs: null, slowMs: null, typicalMs: cluster.writeMsOf(id) }),
     },
-    calls: {
-      handle: () => undefined,
-      call: async (it: string) => ({ params: { isDamaged: cluster.faultsOf(it).isDamaged === true } }),
-    },
-    changes: { transfer: (to: string) => cluster.transfer(to) },
-  } as never;
-  const slow = new SlowLeader({ nodeId: id, raft, views: async () => cluster.views(), clock, logger });
-  const peers = new RepairPeers({ nodeId: id, raft, repairs: () => undefined, isDamaged: () => true });
-  const settingsOf = async (it: string) => cluster.retentionOf(it);
-  const maySend = snapshotSourceCheck({
-    raft,
-    clock,
-    logger,
-    own: () => cluster.retentionOf(id),
-    settingsOf,
+    transfer: (to) => cluster.transfer(to),
+    electionMs: 1_000,
+    monotonicMs: () => clock.monotonicMs(),
+    onWarning: () => undefined,
   });
-  slow.start();
-  return {
-    handedOverMs: () => slow.handedOverMs,
-    maySendSnapshot: () => maySend(ids.at(-1)!),
-    check(): void {
-      const { isFull, isDamaged } = cluster.faultsOf(id);
-      // This repeats the rule of `DiskPressure`, which needs a real Raft core.
-      const withSpace = ids.filter((it) => !cluster.faultsOf(it).isFull && !cluster.faultsOf(it).isDown);
-      if (isFull && 2 * withSpace.length > ids.length) void cluster.transfer(withSpace[0]!);
-      else if (isDamaged) void peers.handOver();
+  createVoterFitness({
+    nodeId: id,
+    leadership,
+    views: async () => cluster.views(),
+    repair: {
+      get damagedFiles() {
+        return cluster.faultsOf(id).isDamaged ? 1 : 0;
+      },
+      isPeerDamaged: async (member) => cluster.faultsOf(member).isDamaged === true,
     },
+    settings: { shared: () => cluster.retentionOf(id), ofPeer: async (member) => cluster.retentionOf(member) },
+    ...overrides,
+  });
+  return leadership;
+}
+
+export function policyOfThisBuild(id: string, cluster: ModelCluster, overrides: Partial<VoterFitnessOptions> = {}): Policy {
+  const leadership = leadershipOf(id, cluster, overrides);
+  return {
+    check: () => leadership.check(),
+    maySendSnapshot: () => leadership.maySendSnapshot(cluster.ids.at(-1)!),
+    handedOverMs: () => leadership.handedOverMs,
   };
-};
+}
