@@ -1,7 +1,7 @@
 /**
  * Creates a Raft member's background tasks:
  * - For the cluster: maintaining the replicated clock, detecting failed nodes, upgrading the cluster version,
- *   reporting health and progress in catching up with the leader, and replacing a leader whose disk is slow.
+ *   reporting health and progress in catching up with the leader, and finding out which voters are fit to lead.
  * - For storage: taking checkpoints, enforcing retention, erasing deleted data, and repairing damaged files.
  * - For topics: removing empty ones, reporting evicted ones, and publishing recurring messages.
  */
@@ -31,13 +31,12 @@ import { createReplacementReport } from "../services/replacements.js";
 import { Eraser } from "../services/retention/eraser.js";
 import { MemberSettings } from "../services/retention/member-settings.js";
 import { createRetention, type RetentionService } from "../services/retention/service.js";
-import { snapshotSourceCheck } from "../services/retention/snapshot-source.js";
 import { TopicEvictions } from "../services/retention/topic-evictions.js";
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
 import type { MemberService } from "../services/service.js";
-import { SlowLeader } from "../services/slow-leader.js";
+import { createVoterFitness } from "../services/voter-fitness.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
@@ -134,13 +133,6 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     ...common,
     resolve: (sizes) => retention.sizeLimit.resolve(sizes),
   });
-  raft.maySendSnapshot = snapshotSourceCheck({
-    raft,
-    clock: ports.clock,
-    logger,
-    own: () => settings.shared(),
-    settingsOf: (node) => settings.ofPeer(node),
-  });
   const evictions = new TopicEvictions({
     ...common,
     machine: () => replica.machine,
@@ -165,7 +157,8 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     freeQuotaOf: (user) => group.diskQuotas.freeSpaceOf(user),
   });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
-  const { memberViews, slowLeader } = createHealth(ports, group);
+  const memberViews = createMemberViews(ports, group);
+  const views = () => memberViews.gather();
   const services: readonly MemberService[] = [
     settings,
     retention,
@@ -175,7 +168,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     schedules,
     repair,
     eraser,
-    slowLeader,
+    createVoterFitness({ nodeId: config.nodeId, leadership: raft.leadership, views, repair, settings }),
     lostEdges,
     createReplacementReport({ ...ports, removed: () => raft.status().roster.removed }),
   ];
@@ -203,11 +196,11 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   };
 }
 
-function createHealth(
-  { config: { nodeId }, limits, clock, logger, lifecycle, stalls }: MemberPorts,
+function createMemberViews(
+  { config: { nodeId }, limits, lifecycle, stalls }: MemberPorts,
   { raft, edges }: MaintenanceParts,
-): { readonly memberViews: MemberViews; readonly slowLeader: SlowLeader } {
-  const memberViews: MemberViews = new MemberViews({
+): MemberViews {
+  return new MemberViews({
     nodeId,
     raft,
     timeoutMs: Math.max(usualLimits.electionTimeoutMs, limits.raft.electionTicks * limits.raft.tickMs),
@@ -220,14 +213,12 @@ function createHealth(
         starting: isStarting ? lifecycle.waiting() : null,
         isCutOff: !isStarting && lifecycle.refusal() === "no_leader",
         isStopping: lifecycle.phase === "leaving" || lifecycle.phase === "stopping",
-        handedOverMs: slowLeader.handedOverMs,
+        handedOverMs: raft.leadership.handedOverMs,
         cannotCommit: lifecycle.cannotCommit,
         overload: stalledMs === null ? null : { stalledMs, shedsClients: lifecycle.isCutOff },
       };
     },
   });
-  const slowLeader = new SlowLeader({ nodeId, raft, views: () => memberViews.gather(), clock, logger });
-  return { memberViews, slowLeader };
 }
 
 function hearsMajority(raft: RaftNode, self: string): boolean {
