@@ -124,14 +124,14 @@ export class Calls {
 
   /**
    * Fails the pending RPCs of `method` to the peer `to` with `call_timeout`, without waiting for their
-   * timeouts. Used when that peer has become unreachable.
+   * timeouts. Used when their responses are no longer needed.
    */
   giveUp(to: NodeId, method: string): void {
     for (const [call, waiting] of this.#waiting) {
       if (waiting.to === to && waiting.method === method)
         this.#settle(
           call,
-          new ClusterError("call_timeout", `node ${to} became unreachable during ${method}`),
+          new ClusterError("call_timeout", `this node no longer waits for node ${to} to respond to ${method}`),
         );
     }
   }

@@ -572,6 +572,7 @@ export class RaftNode {
     if (leaderId === this.#leaderId && followedTerm === this.#followedTerm) return;
     this.#followedTerm = followedTerm;
     this.#leaderId = leaderId;
+    if (leaderId !== "") this.#receiver.leaderFound(leaderId, this.#core.term);
     this.#options.onLeader?.(leaderId);
   }
 

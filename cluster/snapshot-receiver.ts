@@ -5,12 +5,15 @@
  *
  * Files that the node's own snapshot already has are not downloaded again. If the leader compacts its log during a
  * long transfer, the next transfer therefore brings only what was written meanwhile.
+ *
+ * A download ends when another member becomes leader. The former one may have lost the leadership because it is
+ * overloaded, and the cluster may be unable to commit until this node has caught up.
  */
 
 import { crc32 } from "node:zlib";
 import { asError } from "../common/errors.js";
 import { ClusterError, isSnapshotDamage } from "./base/errors.js";
-import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./base/types.js";
+import type { LogIndex, NodeId, PeerMessage, SnapshotMeta, Term } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
 import { isCount, objectFields, parseMeta } from "./log/snapshot-meta.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
@@ -32,7 +35,6 @@ export interface SnapshotReceiverOptions {
   readonly onReady: (offer: PeerMessage) => void;
   /** Whether a snapshot of this size fits on the disk. */
   readonly hasFreeSpace?: (bytes: number) => boolean;
-  readonly isAlive: (peer: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly onWarning: (facts: object, text: string) => void;
 }
@@ -63,6 +65,7 @@ export class SnapshotReceiver {
   #from: NodeId | null = null;
   /** The number of snapshot transfers started since startup. */
   #begun = 0;
+  /** The latest offer, or `null` if the member that made it no longer leads. */
   #offer: PeerMessage | null = null;
   /** The timeout for the next chunk request of the current snapshot transfer. */
   #chunkTimeoutMs = CHUNK_TIMEOUT_MS;
@@ -94,17 +97,21 @@ export class SnapshotReceiver {
     void this.#reportFailed(peer, { isComplete: false });
   }
 
-  /** Handles a leader's snapshot offer. Starts the download unless another is in progress. */
+  /** Handles a leader's snapshot offer. Starts the download as soon as no other is in progress. */
   offered(offer: PeerMessage): void {
-    const { calls, isAlive } = this.#options;
-    if (this.#isStopping) return;
+    if (this.#isStopping || offer.term < (this.#offer?.term ?? 0)) return;
+    this.leaderFound(offer.from, offer.term);
     this.#offer = offer;
     if (this.#from === null) this.#begin(offer);
-    // A new leader offers a snapshot while this node is still downloading one from the old leader. If the old
-    // leader is unreachable, abort that download instead of waiting for it to time out. The cluster may be
-    // unable to commit until this node has caught up.
-    else if (this.#from !== offer.from && !isAlive(this.#from))
-      calls.giveUp(this.#from, SNAPSHOT_METHODS.read);
+  }
+
+  /** Ends a download from a former leader. The new one offers its own snapshot if this node still needs one. */
+  leaderFound(leader: NodeId, term: Term): void {
+    const offer = this.#offer;
+    if (offer === null || offer.from === leader || term < offer.term) return;
+    this.#offer = null;
+    this.#options.calls.giveUp(offer.from, SNAPSHOT_METHODS.open);
+    this.#options.calls.giveUp(offer.from, SNAPSHOT_METHODS.read);
   }
 
   #begin(offer: PeerMessage): void {
@@ -287,19 +294,17 @@ export class SnapshotReceiver {
     return this.#chunkTimeoutMs > CHUNK_TIMEOUT_MS ? 1 : AHEAD;
   }
 
-  /**
-   * Fetches one chunk of a snapshot file. Retries after a timeout, unless another leader has offered a
-   * snapshot since.
-   */
+  /** Fetches one chunk of a snapshot file. Retries after a timeout. Rejects once `from` no longer leads. */
   async #fetchChunk(from: NodeId, meta: SnapshotMeta, name: string, offset: number): Promise<Uint8Array> {
     const { calls, after } = this.#options;
     const params = { index: meta.index, name, offset };
-    for (let attempt = 1; ; attempt += 1) {
+    for (let attempt = 1; this.#offer?.from === from; attempt += 1) {
       const timeoutMs = this.#chunkTimeoutMs;
       try {
         return (await calls.call(from, SNAPSHOT_METHODS.read, params, { timeoutMs, isBulk: true })).bytes;
       } catch (error) {
-        const isOver = attempt >= ATTEMPTS_MAX || this.#isStopping || this.#offer?.from !== from;
+        if (this.#offer?.from !== from) break;
+        const isOver = attempt >= ATTEMPTS_MAX || this.#isStopping;
         const isTimeout = error instanceof ClusterError && error.code === "call_timeout";
         if (isOver || !isTimeout) throw error;
         // The chunk request timed out, so double the timeout. Start from the value that this request used,
@@ -308,6 +313,7 @@ export class SnapshotReceiver {
         await pause(after, PAUSE_MS);
       }
     }
+    throw new ClusterError("call_failed", `node ${from} is no longer the leader`);
   }
 }
 

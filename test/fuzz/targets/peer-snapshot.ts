@@ -94,7 +94,6 @@ async function receive(input: Buffer): Promise<void> {
     snapshots,
     idle: async () => undefined,
     onReady: (offer) => ready.push(offer),
-    isAlive: () => true,
     after: soon,
     onWarning: () => {
       failures += 1;

@@ -48,7 +48,7 @@ async function pair() {
   const to = new FileSnapshotStore({ dir: "/snapshots", group: 0, disk, isFinished: isSealedFile });
   await to.open();
   const receiver = new SnapshotReceiver({
-    ...{ calls: peers.join("2"), snapshots: to, idle: async () => undefined, isAlive: () => true },
+    ...{ calls: peers.join("2"), snapshots: to, idle: async () => undefined },
     ...{ after, onReady: ignore, onWarning: ignore },
   });
 

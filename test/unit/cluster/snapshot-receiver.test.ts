@@ -13,8 +13,6 @@ let peers: CallingPeers;
 let receiver: SnapshotReceiver;
 /** The params of each close call that the peer received. */
 let told: unknown[];
-/** The peers that count as dead. */
-let gone: Set<string>;
 
 function offerOf(from: string): PeerMessage {
   const snapshot = { index: 50, term: 2, confState: EMPTY_CONF_STATE };
@@ -26,7 +24,6 @@ beforeEach(() => {
   ticker = new HandTicker();
   peers = new CallingPeers(ticker);
   told = [];
-  gone = new Set();
   peers.join("1").handle(SNAPSHOT_METHODS.close, async (_from, params) => {
     told.push(params);
     return {};
@@ -36,7 +33,6 @@ beforeEach(() => {
     snapshots: new MemorySnapshotStore(),
     idle: async () => undefined,
     onReady: () => undefined,
-    isAlive: (peer) => !gone.has(peer),
     after: (delayMs, task) => ticker.after(delayMs, task),
     onWarning: () => undefined,
   });
@@ -78,20 +74,48 @@ test("after a failed snapshot transfer, the receiver repeats its close request u
   expect(told).toEqual([{ isComplete: false, isDamaged: false }]);
 });
 
-test("a receiver stops waiting for a chunk from a dead leader once the next leader offers a snapshot", async () => {
+/** Lets node 1 offer a snapshot of 1,000 chunks, and send one for each request after `chunkMs`. */
+async function beginSlowDownload(chunkMs: number): Promise<void> {
   const { meta } = await new MemorySnapshotStore().create(offerOf("1").snapshot!, async () => undefined);
-  const params = { meta: plainMeta(meta), files: [{ name: "a", bytes: 1, crc: 0 }], pieceBytes: 1 };
-  peers.join("1").handle(SNAPSHOT_METHODS.open, async () => ({ params }));
-  peers.loses = ({ frame }) => frame.kind === "request" && frame.method === SNAPSHOT_METHODS.read;
+  const params = { meta: plainMeta(meta), files: [{ name: "a", bytes: 1_000, crc: 0 }], pieceBytes: 1 };
+  const sender = peers.join("1");
+  sender.handle(SNAPSHOT_METHODS.open, async () => ({ params }));
+  sender.handle(SNAPSHOT_METHODS.read, async () => {
+    await new Promise<void>((resolve) => ticker.after(chunkMs, resolve));
+    return { bytes: new Uint8Array(1) };
+  });
   receiver.offered(offerOf("1"));
-  // The receiver doubles its timeout with each retry.
   await pass(6_000 / TICK_MS);
-  const isAsked = (): boolean => peers.sent.some(({ to }) => to === "3");
-  receiver.offered(offerOf("3"));
+}
+
+const isAsked = (peer: string): boolean => peers.sent.some(({ to }) => to === peer);
+
+test.each([
+  ["overloaded", 1_000],
+  ["silent", 60_000],
+])(
+  "a receiver leaves a former leader that is %s once the next leader offers a snapshot",
+  async (_, chunkMs) => {
+    await beginSlowDownload(chunkMs);
+    receiver.offered({ ...offerOf("3"), term: 3 });
+    await pass(3);
+    expect(isAsked("3")).toBe(true);
+  },
+);
+
+test("a receiver ends a download when another member leads, even if that one offers no snapshot", async () => {
+  await beginSlowDownload(1_000);
+  receiver.leaderFound("1", 3);
   await pass(3);
-  expect([receiver.isReceiving, isAsked()]).toEqual([true, false]);
-  gone.add("1");
-  receiver.offered(offerOf("3"));
+  expect(receiver.isReceiving).toBe(true);
+  receiver.leaderFound("3", 4);
   await pass(3);
-  expect(isAsked()).toBe(true);
+  expect([receiver.isReceiving, told]).toEqual([false, [{ isComplete: false, isDamaged: false }]]);
+});
+
+test("a delayed offer from an earlier leader does not interrupt a download", async () => {
+  await beginSlowDownload(1_000);
+  receiver.offered({ ...offerOf("3"), term: 1 });
+  await pass(30);
+  expect([receiver.isReceiving, isAsked("3")]).toEqual([true, false]);
 });

@@ -71,7 +71,6 @@ function follower(idle: () => Promise<void> = async () => undefined) {
     snapshots,
     idle,
     onReady: (offer) => ready.push(offer),
-    isAlive: () => true,
     after: (delayMs, task) => ticker.after(delayMs, task),
     onWarning: (facts) => warnings.push(String((facts as { reason?: string }).reason)),
   });
