@@ -7,8 +7,7 @@
  * 2. A node calls another one down only if half of the voters respond, and late only if a second member agrees. It
  *    advises a removal only if a majority of the voters are in good order themselves.
  * 3. If all bad links have one member in common, the fault is that member's.
- * 4. A cause replaces its symptoms. An overloaded member loses links and leaders, a member with a hung disk cannot
- *    commit, and nobody can commit through a faulty leader.
+ * 4. A cause hides its symptoms. The diagnosis first lists all facts, and then drops those that `HIDES` names.
  */
 import { formatBytes, formatSpan } from "../../../../common/format.js";
 import type { MembershipView, NodeStatus } from "../../../replica/broker.js";
@@ -42,6 +41,58 @@ interface Evidence {
   readonly isAtRisk: boolean;
 }
 
+/** Something that the views show, whether or not it is reported. */
+interface Fact {
+  readonly kind:
+    | "no_leader"
+    | "in_minority"
+    | "all_overloaded"
+    | "overloaded_quorum"
+    | "on_every_bad_link"
+    | "bad_link"
+    | "down"
+    | "late"
+    | "member_starting"
+    | "disk_hung"
+    | "disk_slow"
+    | "overloaded"
+    | "leader_stalled"
+    | "stuck"
+    | "stuck_behind_leader"
+    | "cut_off"
+    | "lost_voters"
+    | "quorum_at_risk";
+  /** The member that it is about, unless it is about the cluster. */
+  readonly node?: string;
+  /** How it is reported. A fact without a problem can only hide others. */
+  readonly problem?: OverviewProblem;
+}
+
+/** Where a cause hides its symptoms, relative to the member that has the cause. */
+type Scope = "itself" | "followers" | "others" | "everywhere";
+
+/** Which cause hides which symptoms. A cause does so even if it is hidden itself. */
+const HIDES: readonly (readonly [cause: Fact["kind"], Scope, symptoms: readonly Fact["kind"][]])[] = [
+  // A hung disk or overload stops writes, so advice about the network would mislead.
+  [
+    "disk_hung",
+    "itself",
+    ["disk_slow", "leader_stalled", "stuck", "stuck_behind_leader", "cut_off", "lost_voters"],
+  ],
+  ["overloaded", "itself", ["leader_stalled", "stuck", "stuck_behind_leader", "cut_off", "lost_voters"]],
+  ["disk_hung", "followers", ["stuck", "stuck_behind_leader", "cut_off"]],
+  ["overloaded", "followers", ["stuck", "stuck_behind_leader", "cut_off"]],
+  // Nobody can commit through a faulty leader, or without any.
+  ["stuck_behind_leader", "itself", ["cut_off"]],
+  ["no_leader", "everywhere", ["stuck", "stuck_behind_leader", "cut_off", "lost_voters", "quorum_at_risk"]],
+  // Overloaded members lose their leader, and make each other late.
+  ["overloaded_quorum", "everywhere", ["no_leader"]],
+  ["all_overloaded", "everywhere", ["late"]],
+  // A bad network at one member makes healthy members look absent.
+  ["in_minority", "everywhere", ["down", "late", "quorum_at_risk"]],
+  ["on_every_bad_link", "others", ["late"]],
+];
+
 /** Without `given`, the diagnosis rests only on which members this node hears. */
 export function diagnose(status: NodeStatus, given: ViewsByMember = heardIn(status)): Diagnosis {
   const { members } = status;
@@ -55,14 +106,34 @@ export function diagnose(status: NodeStatus, given: ViewsByMember = heardIn(stat
   const hasLeader = [status, ...views.values()].some((view) => view !== null && view.leaderId !== "");
   const isAtRisk = lasting.failures <= 0;
   const evidence: Evidence = { status, voters, given, views, suspect, hasLeader, isAtRisk };
-  const problems = [
-    ...(hasLeader || isLeaderlessByOverload(evidence, lasting) ? [] : [noLeaderProblem(evidence)]),
-    ...members.flatMap((member) => [...memberProblems(evidence, member)]),
-    ...links.map((link) => linkProblem(link, suspect, isAtRisk && link.ends.every(isVoter))),
-    // Without a leader every member is cut off and the quorum is gone, which `no_leader` already says.
-    ...(hasLeader ? [...writeProblems(evidence), ...quorumProblems(evidence, lasting)] : []),
+  const facts: Fact[] = [
+    ...clusterFacts(evidence, lasting),
+    ...members.flatMap((member) => [...memberFacts(evidence, member)]),
+    ...links.map(
+      (link): Fact => ({
+        kind: "bad_link",
+        problem: linkProblem(link, suspect, isAtRisk && link.ends.every(isVoter)),
+      }),
+    ),
+    ...writeFacts(evidence),
+    ...quorumFacts(evidence, lasting),
   ];
-  return { tolerance: toleranceOf(voters, given), problems };
+  const shown = facts.filter((fact) => !facts.some((cause) => hides(cause, fact, views)));
+  // Several facts can lead to one problem, as when all followers are stuck behind their leader.
+  const problems = new Map(
+    shown.flatMap(({ problem }) => (problem ? [[JSON.stringify(problem), problem]] : [])),
+  );
+  return { tolerance: toleranceOf(voters, given), problems: [...problems.values()] };
+}
+
+function hides(cause: Fact, { kind, node = "" }: Fact, views: ViewsByMember): boolean {
+  const isIn: Record<Scope, boolean> = {
+    itself: cause.node === node,
+    followers: cause.node === views.get(node)?.leaderId,
+    others: cause.node !== node,
+    everywhere: true,
+  };
+  return HIDES.some(([it, scope, symptoms]) => it === cause.kind && isIn[scope] && symptoms.includes(kind));
 }
 
 function heardIn({ members }: NodeStatus): ViewsByMember {
@@ -73,13 +144,14 @@ function isVoter({ role }: MembershipView): boolean {
   return role !== "learner";
 }
 
-function isLeaderlessByOverload({ views }: Evidence, lasting: Tolerance): boolean {
-  return lasting.failures >= 0 && [...views.values()].some((view) => view?.overload);
-}
-
-/** Returns whether fewer than half of the voters responded, so that this node's own network may be at fault. */
-function isInMinority({ voters, given }: Evidence): boolean {
-  return hasFewerThanHalf(given, voters);
+function* clusterFacts(evidence: Evidence, lasting: Tolerance): Iterable<Fact> {
+  const { voters, given, suspect, hasLeader } = evidence;
+  const isOverloaded = [...given.values()].map((view) => Boolean(view?.overload));
+  if (!hasLeader) yield { kind: "no_leader", problem: noLeaderProblem(evidence) };
+  if (hasFewerThanHalf(given, voters)) yield { kind: "in_minority" };
+  if (isOverloaded.every(Boolean)) yield { kind: "all_overloaded" };
+  if (isOverloaded.some(Boolean) && lasting.failures >= 0) yield { kind: "overloaded_quorum" };
+  if (suspect !== null) yield { kind: "on_every_bad_link", node: suspect };
 }
 
 function hasFewerThanHalf(views: ViewsByMember, voters: readonly string[]): boolean {
@@ -92,12 +164,11 @@ function isInGoodOrder({ views, suspect }: Evidence, id: string): boolean {
   return Boolean(view) && id !== suspect && !view?.isCutOff && !view?.cannotCommit && !view?.overload;
 }
 
-function noLeaderProblem(evidence: Evidence): OverviewProblem {
-  const { status, voters, given } = evidence;
+function noLeaderProblem({ status, voters, given }: Evidence): OverviewProblem {
   const missing = voters.filter((voter) => !given.has(voter));
   const reached = voters.length - missing.length;
   const either =
-    missing.length > 0 && isInMinority(evidence)
+    missing.length > 0 && hasFewerThanHalf(given, voters)
       ? ` Either the network of node ${status.nodeId} has failed, or the other voters (${missing.join(", ")}) are down.`
       : "";
   return problem("no_leader", true, {
@@ -109,23 +180,21 @@ function noLeaderProblem(evidence: Evidence): OverviewProblem {
   });
 }
 
-function* memberProblems(evidence: Evidence, member: MembershipView): Iterable<OverviewProblem> {
-  const { given, views, isAtRisk } = evidence;
-  const { id } = member;
-  const view = views.get(id);
+function* memberFacts(evidence: Evidence, member: MembershipView): Iterable<Fact> {
+  const { given, views, suspect, isAtRisk } = evidence;
+  const { id: node } = member;
+  const view = views.get(node);
   const isVital = isAtRisk && isVoter(member);
-  if (view) yield* ownProblems(id, view, isVital);
-  if (given.has(id) || isInMinority(evidence)) return;
-  if (view === undefined) yield downProblem(id, isVital, mayAdviseRemoval(evidence, id));
-  else if (isLateByOwnFault(evidence, id)) yield lateProblem(id);
+  if (view) yield* ownFacts(node, view, isVital);
+  else if (view === undefined)
+    yield { kind: "down", node, problem: downProblem(node, isVital, mayAdviseRemoval(evidence, node)) };
+  else if (!given.has(node) && (node === suspect || isLateForOthers(evidence, node)))
+    yield { kind: "late", node, problem: lateProblem(node) };
 }
 
-/** Returns whether a late response is probably the fault of the member `id`, and not of this node or its link. */
-function isLateByOwnFault(evidence: Evidence, id: string): boolean {
-  const { status, given, suspect } = evidence;
-  if (suspect !== null) return suspect === id;
-  // Overloaded members make each other late, which `overloaded` already says.
-  if ([...given.values()].every((view) => view?.overload)) return false;
+/** Returns whether a second member misses `id` too. If no other responded, this node must be in good order. */
+function isLateForOthers(evidence: Evidence, id: string): boolean {
+  const { status, given } = evidence;
   const others = [...given].flatMap(([member, view]) => (member === status.nodeId ? [] : (view ?? [])));
   if (others.length === 0) return isInGoodOrder(evidence, status.nodeId);
   return others.some(({ connected }) => !connected.includes(id));
@@ -157,80 +226,74 @@ function lateProblem(node: string): OverviewProblem {
   });
 }
 
-function* ownProblems(node: string, view: MemberView, isVital: boolean): Iterable<OverviewProblem> {
+function* ownFacts(node: string, view: MemberView, isVital: boolean): Iterable<Fact> {
+  const fact = (
+    kind: Fact["kind"],
+    isCritical: boolean,
+    text: Pick<OverviewProblem, "cause" | "remedy">,
+  ): Fact => ({
+    kind,
+    node,
+    problem: problem(kind, isCritical, { ...text, node }),
+  });
   const { hungMs, slowMs } = view.disk;
   if (hungMs !== null)
-    yield problem("disk_hung", true, {
-      node,
+    yield fact("disk_hung", true, {
       cause: `The disk of node ${node} hangs: a write has been pending for ${formatSpan(hungMs)}, so the node stores nothing new.`,
       remedy:
         "Check its disk or volume, and the kernel's log. The node continues when the write completes. Restart no other member until then.",
     });
-  else if (slowMs !== null)
-    yield problem("disk_slow", false, {
-      node,
+  if (slowMs !== null)
+    yield fact("disk_slow", false, {
       cause: `The disk of node ${node} is slow: some of its writes take about ${formatSpan(Math.round(slowMs))}.`,
       remedy: "Look for other programs that write to it, for I/O throttling, and for a failing disk.",
     });
   if (view.overload)
-    yield problem("overloaded", view.overload.shedsClients, {
-      node,
+    yield fact("overloaded", view.overload.shedsClients, {
       cause: `Node ${node} is overloaded: its event loop stalled for ${formatSpan(view.overload.stalledMs)} in the last minute. That delays its clients, and can break its links and cause elections.`,
       remedy:
         "Give it more CPU, or less work. Search its log for `stall:`, which says whether it waits for a processor. Restart and remove no member.",
     });
   const steppedDownAgoMs = view.steppedDownAgoMs ?? Number.POSITIVE_INFINITY;
-  if (steppedDownAgoMs < MINUTE_MS && hungMs === null && !view.overload)
-    yield problem("leader_stalled", false, {
-      node,
+  if (steppedDownAgoMs < MINUTE_MS)
+    yield fact("leader_stalled", false, {
       cause: `Node ${node} gave up leadership ${formatSpan(steppedDownAgoMs)} ago, because its writes did not commit.`,
       remedy: CHECK_NETWORK,
     });
   // A member that waits without replicating may be what keeps the cluster leaderless, so it is named sooner.
   const isBlocked = view.starting !== null && !view.mayReplicate && view.runningMs >= REDIAL_MS;
   if (isBlocked || isStuckStarting(view))
-    yield problem("member_starting", isVital, {
-      node,
+    yield fact("member_starting", isVital, {
       cause: `Node ${node} has not finished starting, and serves no clients. It is ${view.starting}.`,
       remedy: "Read its log, and resolve what it is waiting for. Restart no other member until it is ready.",
     });
 }
 
-/** Yields the problems of the members that refuse writes, or whose writes are stuck. */
-function* writeProblems({ status, voters, views, suspect }: Evidence): Iterable<OverviewProblem> {
-  const stuck = new Set<string>();
-  const cutOff = new Set<string>();
-  for (const [id, view] of views) {
-    if (view === null || hasOwnCause(view)) continue;
-    const { leaderId, cannotCommit, isCutOff } = view;
-    const leader = views.get(leaderId);
-    if (hasOwnCause(leader)) continue;
-    const isLeaderAtFault = leaderId === suspect || (leader?.cannotCommit === true && id !== suspect);
-    const culprit = cannotCommit && isLeaderAtFault ? leaderId : id;
-    if (cannotCommit && leaderId !== "") stuck.add(culprit);
-    if (isCutOff && culprit === id) cutOff.add(id);
+/** Yields the facts about the members whose writes are stuck, and then about those that refuse writes. */
+function* writeFacts({ status, voters, views, suspect }: Evidence): Iterable<Fact> {
+  for (const [node, view] of views) {
+    if (!view?.cannotCommit || view.leaderId === "") continue;
+    const { leaderId } = view;
+    const isLeaderAtFault = leaderId === suspect || (views.get(leaderId)?.cannotCommit && node !== suspect);
+    if (isLeaderAtFault && leaderId !== node)
+      yield { kind: "stuck_behind_leader", node, problem: cannotCommitProblem(leaderId) };
+    else yield { kind: "stuck", node, problem: cannotCommitProblem(node) };
   }
+  for (const [node, view] of views)
+    if (view?.isCutOff) yield { kind: "cut_off", node, problem: cutOffProblem(node) };
   // A node that has lost most voters may know a leader for a few more seconds.
-  if (hasFewerThanHalf(views, voters) && !hasOwnCause(views.get(status.nodeId))) cutOff.add(status.nodeId);
-  yield* [...stuck].map(cannotCommitProblem);
-  yield* [...cutOff].map(cutOffProblem);
+  if (hasFewerThanHalf(views, voters))
+    yield { kind: "lost_voters", node: status.nodeId, problem: cutOffProblem(status.nodeId) };
 }
 
-/** Returns whether a member has a problem that stops its writes, so that advice about the network would mislead. */
-function hasOwnCause(view: MemberView | null | undefined): boolean {
-  return Boolean(view?.overload) || (view?.disk.hungMs ?? null) !== null;
-}
-
-function* quorumProblems(evidence: Evidence, { failures, summary }: Tolerance): Iterable<OverviewProblem> {
+function* quorumFacts({ voters }: Evidence, { failures, summary }: Tolerance): Iterable<Fact> {
   // One or two voters never tolerate a failure, so that is not a fault.
-  if (failures >= (evidence.voters.length >= 3 ? 1 : 0) || isInMinority(evidence)) return;
-  yield problem("quorum_at_risk", true, {
-    cause: summary,
-    remedy: "Resolve the other problems of the members before you restart or upgrade any of them.",
-  });
+  if (failures >= (voters.length >= 3 ? 1 : 0)) return;
+  const remedy = "Resolve the other problems of the members before you restart or upgrade any of them.";
+  yield { kind: "quorum_at_risk", problem: problem("quorum_at_risk", true, { cause: summary, remedy }) };
 }
 
-/** Returns the problem that a node's writes are stuck (see src/replica/watches/stuck-write-watch.ts). */
+/** Returns the problem that a node's writes are stuck (see src/replica/submitting/commit-progress.ts). */
 export function cannotCommitProblem(node: string): OverviewProblem {
   return problem("cannot_commit", true, {
     node,
