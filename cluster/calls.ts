@@ -131,7 +131,10 @@ export class Calls {
       if (waiting.to === to && waiting.method === method)
         this.#settle(
           call,
-          new ClusterError("call_timeout", `this node no longer waits for node ${to} to respond to ${method}`),
+          new ClusterError(
+            "call_timeout",
+            `this node no longer waits for node ${to} to respond to ${method}`,
+          ),
         );
     }
   }

@@ -94,7 +94,8 @@ export class Leadership {
     const { term, progress } = core.status();
     // This is read first, because a damaged file may be repaired before the voters have responded.
     const own = this.#ownFitness();
-    const isSnapshotNeeded = receiver !== null || [...progress].some(([id, it]) => it.awaitsSnapshot && isAlive(id));
+    const isSnapshotNeeded =
+      receiver !== null || [...progress].some(([id, it]) => it.awaitsSnapshot && isAlive(id));
     const candidates = this.#others().filter((voter) => voter !== receiver && isAlive(voter));
     const reports = await this.source.ask(candidates, isSnapshotNeeded);
     if (core.isLeader && core.term === term && !core.status().isTransferring) {

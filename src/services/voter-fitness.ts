@@ -67,7 +67,8 @@ function fitnessIn(views: ViewsByMember, leader: string, voter: string): Partial
  * members from passing leadership around in a circle. Limits that both derive from their disks count as equal.
  */
 function compareHistory(theirs: SharedRetentionSettings, own: SharedRetentionSettings): Fitness["history"] {
-  const isDerived = (key: string): boolean => [theirs, own].every(({ automatic }) => automatic?.includes(key));
+  const isDerived = (key: string): boolean =>
+    [theirs, own].every(({ automatic }) => automatic?.includes(key));
   const keys = RETENTION_KEYS.filter((key) => !isDerived(key));
   const hasHigher = keys.some((key) => theirs[key] > own[key]);
   const hasLower = keys.some((key) => theirs[key] < own[key]);

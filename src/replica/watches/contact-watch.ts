@@ -2,21 +2,28 @@
  * Detects whether this process is cut off from its cluster, by running a Raft ReadIndex check periodically.
  * Knowing a leader is not enough: the network may work in only one direction, the disk may be stalled, or an
  * edge server may be following a member that is far behind. The check fails in each of these cases.
+ *
+ * The check's small messages pass a link that drops large packets. So each period also asks `CommitProgress` whether
+ * writes are stuck. The submitter resends a batch until it is applied, so that state ends without a client's request.
  */
 import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
+import type { NodeStatus } from "../broker.js";
 import type { Submitter } from "../submitting/submitter.js";
 
 export interface ContactWatchOptions {
   /** Resolves when this process has applied all that was committed before the call. */
   readonly barrier: () => Promise<unknown>;
-  readonly submitter: Pick<Submitter, "submit">;
+  readonly submitter: Pick<Submitter, "submit" | "pendingCommands" | "progress">;
+  readonly status: () => NodeStatus;
+  readonly stalls: { overloadMs(): number | null };
   /** Returns whether the cluster has no other member that clients could connect to. */
   readonly isAlone: () => boolean;
   readonly lifecycle: {
     readonly isPaused: boolean;
     readonly knowsLeader: boolean;
+    cannotCommit: boolean;
     cutOffIs(isCutOff: boolean): void;
   };
   /**
@@ -24,8 +31,6 @@ export interface ContactWatchOptions {
    * This process checks that it can reach the cluster once every `BEATS_PER_PERIOD` such intervals.
    */
   readonly beatMs: number;
-  /** Called at every check, so that related checks need no timer of their own. */
-  readonly onPeriod?: () => void;
   readonly clock: Clock;
   readonly logMs: () => number;
   readonly logger: Logger;
@@ -103,8 +108,8 @@ export class ContactWatch {
   }
 
   #check(): void {
-    const { barrier, isAlone, lifecycle, logger, onPeriod } = this.#options;
-    onPeriod?.();
+    const { barrier, isAlone, lifecycle, logger } = this.#options;
+    this.#checkCommits();
     // Skip checking whether this node can reach the cluster if the result would change nothing. A cut-off
     // node disconnects its clients so that they move to another node. That is pointless if there is no other
     // node, or if a full disk has already made this node disconnect them.
@@ -127,6 +132,25 @@ export class ContactWatch {
         "this node is cut off from its cluster or far behind it, and sends its clients away; check that a majority of the members runs, the network in both directions, and the disk",
       );
     if (overdue >= 0 && overdue % REPEAT_PERIODS === 0) lifecycle.cutOffIs(true);
+  }
+
+  #checkCommits(): void {
+    const { status, submitter, isAlone, stalls, lifecycle, logger } = this.#options;
+    const { appliedIndex, commitIndex, members } = status();
+    // Overload usually hits all nodes at once, and a load balancer must not lose them all to it.
+    const isJudged = !isAlone() && !lifecycle.isPaused && stalls.overloadMs() === null;
+    const hasCommands = submitter.pendingCommands > 0;
+    const hasEntries = Math.max(commitIndex, ...members.map(({ matchIndex }) => matchIndex)) > appliedIndex;
+    const isStuck = submitter.progress.checkStuck(
+      appliedIndex,
+      isJudged && hasCommands,
+      isJudged && hasEntries,
+    );
+    if (isStuck === lifecycle.cannotCommit) return;
+    lifecycle.cannotCommit = isStuck;
+    if (isStuck)
+      logger.warn({}, "this node cannot commit writes, and is not ready; `jangada doctor` names the cause");
+    else if (isJudged) logger.info({}, "this node commits writes again");
   }
 
   #tick(): void {

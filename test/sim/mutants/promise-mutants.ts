@@ -202,7 +202,7 @@ export const PROMISES: readonly Mutant[] = [
     rule: SERVED,
     nodes: 3,
     edits: [
-      ...edit("dist/src/replica/submitting/loss-detector.js", "this.#probe(incarnation);", ";"),
+      ...edit("dist/src/replica/submitting/commit-progress.js", "this.#probe(incarnation);", ";"),
       ...edit("dist/src/node/serving.js", "submitter.leaderFound()", "submitter.proposeAgain()"),
     ],
     conditions: struckBy("cut", "one-way cut"),

@@ -1,6 +1,7 @@
 /** Tests how a snapshot receiver reports abandoned transfers, and when it stops waiting for a sender. */
 import { beforeEach, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
+import type { Calls } from "../../../cluster/calls.js";
 import { plainMeta } from "../../../cluster/log/snapshot-meta.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS } from "../../../cluster/snapshot-sender.js";
@@ -11,6 +12,7 @@ import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 let ticker: HandTicker;
 let peers: CallingPeers;
 let receiver: SnapshotReceiver;
+let sender: Calls;
 /** The params of each close call that the peer received. */
 let told: unknown[];
 
@@ -24,7 +26,8 @@ beforeEach(() => {
   ticker = new HandTicker();
   peers = new CallingPeers(ticker);
   told = [];
-  peers.join("1").handle(SNAPSHOT_METHODS.close, async (_from, params) => {
+  sender = peers.join("1");
+  sender.handle(SNAPSHOT_METHODS.close, async (_from, params) => {
     told.push(params);
     return {};
   });
@@ -78,7 +81,6 @@ test("after a failed snapshot transfer, the receiver repeats its close request u
 async function beginSlowDownload(chunkMs: number): Promise<void> {
   const { meta } = await new MemorySnapshotStore().create(offerOf("1").snapshot!, async () => undefined);
   const params = { meta: plainMeta(meta), files: [{ name: "a", bytes: 1_000, crc: 0 }], pieceBytes: 1 };
-  const sender = peers.join("1");
   sender.handle(SNAPSHOT_METHODS.open, async () => ({ params }));
   sender.handle(SNAPSHOT_METHODS.read, async () => {
     await new Promise<void>((resolve) => ticker.after(chunkMs, resolve));

@@ -3,8 +3,10 @@ import { expect, it, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Lifecycle } from "../../../src/node/lifecycle.js";
 import type { Done } from "../../../src/replica/submitting/batch.js";
+import { CommitProgress } from "../../../src/replica/submitting/commit-progress.js";
 import { ContactWatch } from "../../../src/replica/watches/contact-watch.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { statusOf } from "../overview/member-views.js";
 
 function setUp(isAlone = false) {
   const clock = new ManualClock();
@@ -14,7 +16,11 @@ function setUp(isAlone = false) {
   new ContactWatch({
     logMs: () => clock.nowMs(),
     barrier: () => Promise.reject(new Error("too slow")),
+    status: () => statusOf(3),
+    stalls: { overloadMs: () => null },
     submitter: {
+      pendingCommands: 0,
+      progress: new CommitProgress({ clock, origin: "1", propose: () => true }, () => undefined),
       submit(command, done) {
         const code = lifecycle.refusal(command);
         if (code === null) ticks.push(done);

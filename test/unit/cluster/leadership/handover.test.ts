@@ -65,7 +65,11 @@ test.each<[string, MemberFaults[], string | undefined]>([
     undefined,
   ],
   ["a full leader prefers an intact member", [{ isFull: true }, { isDamaged: true }, {}], "3"],
-  ["a full leader takes a damaged member if it must", [{ isFull: true }, { isDamaged: true }, { isBehind: true }], "2"],
+  [
+    "a full leader takes a damaged member if it must",
+    [{ isFull: true }, { isDamaged: true }, { isBehind: true }],
+    "2",
+  ],
   ["a full leader stays if no majority has free space", [{ isFull: true }, { isFull: true }, {}], undefined],
   ["a longer retention moves nothing while no snapshot is needed", [{}, { keepsMore: true }, {}], undefined],
   [
@@ -83,7 +87,10 @@ test.each<[string, MemberFaults[], string | undefined]>([
 });
 
 it("a member that does not say whether it is damaged is not chosen", async () => {
-  const repair = { damagedFiles: 1, isPeerDamaged: async (member: string) => (member === "2" ? null : false) };
+  const repair = {
+    damagedFiles: 1,
+    isPeerDamaged: async (member: string) => (member === "2" ? null : false),
+  };
   expect(await successorIn(clusterOf([{}, {}, {}], { repair }))).toBe("3");
 });
 
@@ -112,13 +119,16 @@ test.each<[MemberFaults[], string | undefined]>([
   [[{ isBehind: true }, { isFull: true }], "3"],
   [[{ isDown: true }, { needsSnapshot: true }], "3"],
   [[{ isDown: true }, { isDown: true }], undefined],
-])("a leader that has to leave members with %j takes %s, even during its cool-down", async (others, expected) => {
-  const cluster = clusterOf([{ isDamaged: true }, {}, {}]);
-  vi.spyOn(cluster, "transfer").mockRejectedValue(new Error("timeout"));
-  const leadership = leadershipOf("1", cluster);
-  leadership.check();
-  await cluster.run(1);
-  expect(leadership.handedOverMs).not.toBeNull();
-  for (const [at, faults] of others.entries()) Object.assign(cluster.faultsOf(String(at + 2)), faults);
-  expect(leadership.successor()).toBe(expected);
-});
+])(
+  "a leader that has to leave members with %j takes %s, even during its cool-down",
+  async (others, expected) => {
+    const cluster = clusterOf([{ isDamaged: true }, {}, {}]);
+    vi.spyOn(cluster, "transfer").mockRejectedValue(new Error("timeout"));
+    const leadership = leadershipOf("1", cluster);
+    leadership.check();
+    await cluster.run(1);
+    expect(leadership.handedOverMs).not.toBeNull();
+    for (const [at, faults] of others.entries()) Object.assign(cluster.faultsOf(String(at + 2)), faults);
+    expect(leadership.successor()).toBe(expected);
+  },
+);

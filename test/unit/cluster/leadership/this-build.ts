@@ -36,7 +36,11 @@ export function leadershipOf(
         cluster.isCaughtUp(member) ? undefined : { by: "log", bytesLeft: 1, bytesTotal: 1, secondsLeft: 1 },
     },
     diskPressure: {
-      diskOf: (member) => ({ state: cluster.faultsOf(member).isFull ? "full" : "ok", freeBytes: 1, totalBytes: 1 }),
+      diskOf: (member) => ({
+        state: cluster.faultsOf(member).isFull ? "full" : "ok",
+        freeBytes: 1,
+        totalBytes: 1,
+      }),
     },
     diskHealth: {
       get slowForMs() {
@@ -59,13 +63,20 @@ export function leadershipOf(
       },
       isPeerDamaged: async (member) => cluster.faultsOf(member).isDamaged === true,
     },
-    settings: { shared: () => cluster.retentionOf(id), ofPeer: async (member) => cluster.retentionOf(member) },
+    settings: {
+      shared: () => cluster.retentionOf(id),
+      ofPeer: async (member) => cluster.retentionOf(member),
+    },
     ...overrides,
   });
   return leadership;
 }
 
-export function policyOfThisBuild(id: string, cluster: ModelCluster, overrides: Partial<VoterFitnessOptions> = {}): Policy {
+export function policyOfThisBuild(
+  id: string,
+  cluster: ModelCluster,
+  overrides: Partial<VoterFitnessOptions> = {},
+): Policy {
   const leadership = leadershipOf(id, cluster, overrides);
   return {
     check: () => leadership.check(),

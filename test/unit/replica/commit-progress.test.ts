@@ -1,38 +1,52 @@
 /** Tests when a process concludes that it cannot commit. */
 import { expect, it, test } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { StuckWriteWatch } from "../../../src/replica/watches/stuck-write-watch.js";
+import { CommitProgress } from "../../../src/replica/submitting/commit-progress.js";
+import { ContactWatch } from "../../../src/replica/watches/contact-watch.js";
+import { ManualClock } from "../../support/manual-clock.js";
 import { statusOf } from "../overview/member-views.js";
 
 interface State {
   readonly pendingCommands?: number;
-  readonly appliedBatches?: number;
+  readonly appliesBatch?: boolean;
   readonly isOvertaken?: boolean;
   readonly appliedIndex?: number;
   readonly matchIndex?: number;
-  readonly isExempt?: boolean;
+  readonly isOverloaded?: boolean;
+  readonly isPaused?: boolean;
+  readonly isAlone?: boolean;
 }
 
 /** Runs 60 checks, and returns the numbers of those after which the process could not commit. */
 function stuckChecks(stateAt: (check: number) => State): number[] {
-  const submitter = { pendingCommands: 0, appliedBatches: 0, isOvertaken: false };
-  const lifecycle = { cannotCommit: false };
+  const clock = new ManualClock();
+  const progress = new CommitProgress({ clock, origin: "1", propose: () => true }, () => undefined);
+  const submitter = { pendingCommands: 0, progress, submit: () => undefined };
+  const lifecycle = { cannotCommit: false, isPaused: false, knowsLeader: true, cutOffIs: () => undefined };
   let state: State = {};
-  const watch = new StuckWriteWatch({
+  new ContactWatch({
     status: () => ({
       ...statusOf(3),
       appliedIndex: state.appliedIndex ?? 1,
       members: statusOf(3).members.map((member) => ({ ...member, matchIndex: state.matchIndex ?? 0 })),
     }),
     submitter,
-    isExempt: () => state.isExempt === true,
+    barrier: async () => undefined,
+    isAlone: () => state.isAlone === true,
+    stalls: { overloadMs: () => (state.isOverloaded ? 40_000 : null) },
+    beatMs: 500,
+    clock,
+    logMs: () => 0,
     lifecycle,
     logger: silentLogger,
-  });
+  }).start();
   return Array.from({ length: 60 }, (_, check) => check).filter((check) => {
     state = stateAt(check);
-    Object.assign(submitter, { pendingCommands: 0 }, state);
-    watch.check();
+    submitter.pendingCommands = state.pendingCommands ?? 0;
+    lifecycle.isPaused = state.isPaused === true;
+    if (state.appliesBatch) progress.finished();
+    if (state.isOvertaken) progress.arrived({ sequence: 2, outcome: "out-of-order" }, 1);
+    clock.advance(1_000);
     return lifecycle.cannotCommit;
   });
 }
@@ -57,11 +71,13 @@ test.each<[string, (check: number) => State]>([
     (check) => ({
       pendingCommands: 1,
       appliedIndex: check,
-      appliedBatches: Math.floor(check / 14),
+      appliesBatch: check % 14 === 0,
       isOvertaken: true,
     }),
   ],
-  ["it is overloaded, paused or alone", () => ({ pendingCommands: 1, isExempt: true })],
+  ["it is overloaded", () => ({ pendingCommands: 1, isOverloaded: true })],
+  ["it is paused", () => ({ pendingCommands: 1, isPaused: true })],
+  ["it is alone", () => ({ pendingCommands: 1, isAlone: true })],
 ])("a process is not stuck if %s", (_, stateAt) => {
   expect(stuckChecks(stateAt)).toEqual([]);
 });

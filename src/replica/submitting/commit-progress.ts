@@ -1,9 +1,18 @@
 /**
- * Decides when the batches in flight have been lost on the way to the leader, and have to be proposed again. The
- * evidence is a timeout, or a later batch or a probe that reaches the log first.
+ * Tracks whether the writes of this process commit, and draws two conclusions.
+ *
+ * The batches in flight are lost, and are proposed again, after a timeout, or if a later batch or a probe reaches the
+ * log first.
+ *
+ * The process is stuck if one of two conditions has held for `STUCK_PERIODS`. Slow progress meets neither.
+ *
+ * 1. Commands or log entries are waiting, and it applies no entry at all.
+ * 2. It applies none of its own batches, and they are lost, and not just waiting in a long queue.
  */
 
+import { Wait } from "../../../common/wait.js";
 import { EnvelopeEncoder } from "../../commands/encode.js";
+import type { Applied } from "../../state-machine/effects.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
 /**
@@ -29,13 +38,18 @@ const PROBE_MS = 1_000;
  * whether its earlier batches of commands were lost on the way to the leader. Real batches never reach such a
  * number.
  */
-export const PROBE_SEQUENCE = 2 ** 52;
-/** The minimum time between two resends for batches that reach the log out of order. */
+const PROBE_SEQUENCE = 2 ** 52;
+/**
+ * The minimum time between two resends for batches that reach the log out of order. If batch 6 appears right after
+ * batch 4, then 5 was lost, and batches 7 and 8 will reveal the same loss again.
+ */
 const OUT_OF_ORDER_MS = 20;
+/** A period is one second at the default election timeout, so this allows for several elections. */
+const STUCK_PERIODS = 15;
 
 type Options = Pick<SubmitterOptions, "clock" | "origin" | "propose">;
 
-export class LossDetector {
+export class CommitProgress {
   /**
    * The monotonic time at which one of this node's batches of commands was last applied or resent. The resend
    * timeout counts from here.
@@ -50,14 +64,12 @@ export class LossDetector {
   #resentMs = Number.NEGATIVE_INFINITY;
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
-  /**
-   * A follower whose commands are slow to commit sends numbered, empty Raft proposals, called probes. If a
-   * probe commits first, the commands were lost and are resent.
-   *
-   * Probes numbered below this value are ignored. They are out of date, because commands have been applied or
-   * resent since.
-   */
+  /** Probes below this number are out of date, because batches have been applied or resent since. */
   #firstProbe = 0;
+  /** Whether a later batch or a probe has reached the log before the oldest batch in flight. */
+  #isOvertaken = false;
+  readonly #nextEntry = new Wait<number>();
+  readonly #nextBatch = new Wait<true>();
 
   /** `resend` proposes the batches in flight again, and calls `resent`. */
   constructor(options: Options, resend: () => void) {
@@ -65,9 +77,16 @@ export class LossDetector {
     this.#resend = resend;
   }
 
-  /** Restarts the resend timeout, because a first batch was proposed or a batch was applied. */
-  moved(nowMs: number): void {
+  /** Starts the resend timeout, because a batch was proposed while no other was in flight. */
+  proposed(nowMs: number): void {
     this.#movedMs = nowMs;
+  }
+
+  /** Records that the oldest batch in flight has been applied or abandoned. */
+  finished(): void {
+    this.#movedMs = this.#options.clock.monotonicMs();
+    this.#isOvertaken = false;
+    this.#nextBatch.set(null);
   }
 
   /** Bases the resend timeout on the latency of the last batch, which is 0 after a change of leader. */
@@ -85,18 +104,21 @@ export class LossDetector {
     } else if (nowMs - Math.max(this.#movedMs, this.#probedMs) >= PROBE_MS) this.#probe(incarnation);
   }
 
-  /** Resends if the probe with this number has overtaken the batches in flight. */
-  probeArrived(sequence: number): void {
-    if (this.#probedMs > this.#movedMs && sequence >= this.#firstProbe) this.#resend();
+  /** Resends if one of this process's entries shows a loss. `oldest` is the number of the oldest batch in flight. */
+  arrived({ sequence, outcome }: Pick<Applied, "sequence" | "outcome">, oldest: number | undefined): void {
+    if (oldest !== undefined && sequence > oldest) this.#isOvertaken = true;
+    const showsLoss =
+      sequence > PROBE_SEQUENCE
+        ? this.#probedMs > this.#movedMs && sequence >= this.#firstProbe
+        : outcome === "out-of-order" && this.#options.clock.monotonicMs() - this.#resentMs > OUT_OF_ORDER_MS;
+    if (showsLoss) this.#resend();
   }
 
-  /**
-   * Resends after a batch has reached the log out of order. For example, if batch 6 appears right after batch 4,
-   * then 5 was lost. Batches 7 and 8 will reveal the same loss again, so this resends at most once per
-   * `OUT_OF_ORDER_MS`.
-   */
-  arrivedOutOfOrder(): void {
-    if (this.#options.clock.monotonicMs() - this.#resentMs > OUT_OF_ORDER_MS) this.#resend();
+  /** Counts a period in which own commands or log entries may be waiting, and returns whether the process is stuck. */
+  checkStuck(appliedIndex: number, hasCommands: boolean, hasEntries: boolean): boolean {
+    const entryPeriods = this.#nextEntry.tick(hasCommands || hasEntries ? appliedIndex + 1 : null);
+    const batchPeriods = this.#nextBatch.tick(hasCommands ? true : null);
+    return entryPeriods >= STUCK_PERIODS || (batchPeriods >= STUCK_PERIODS && this.#isOvertaken);
   }
 
   /** Records that the batches in flight are being proposed again. */
