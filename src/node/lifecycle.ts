@@ -57,7 +57,7 @@ export class Lifecycle {
    * How long this node can be without a known Raft leader before it rejects new commands with `no_leader`.
    */
   leaderlessMsMax: number;
-  /** Whether writes are stuck, as detected by `StuckWriteWatch`. The node still accepts them, but is not ready. */
+  /** Whether writes are stuck, as detected by `CommitProgress`. The node still accepts them, but is not ready. */
   cannotCommit = false;
   #isPaused = false;
   #isCutOff = false;

@@ -23,7 +23,6 @@ import { Submitter } from "../replica/submitting/submitter.js";
 import type { SubmitterOptions } from "../replica/submitting/submitter-options.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/watches/contact-watch.js";
-import { StuckWriteWatch } from "../replica/watches/stuck-write-watch.js";
 import { bridgesBy } from "../services/consumers/bridge/bridge.js";
 import { ConsumerService } from "../services/consumers/consumer-service.js";
 import { PresenceService } from "../services/presences.js";
@@ -170,14 +169,12 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
   const shares = new ShareService(queueParts);
   const presences = new PresenceService({ broker, clock, logger, autoCreate: config.autoCreate });
   const requests = new Requests(broker, clock);
-  const stuckWrites = createStuckWriteWatch(ports, upstream, submitter);
   const contact = new ContactWatch({
     ...ports,
     ...upstream,
     submitter,
     logMs: () => clock.nowMs(),
     beatMs: limits.feed.beatMs,
-    onPeriod: () => stuckWrites.check(),
   });
   return {
     ...parts,
@@ -231,16 +228,6 @@ function createLogClock(
       );
     },
   });
-}
-
-function createStuckWriteWatch(
-  { lifecycle, stalls, logger }: ServingPorts,
-  { status, isAlone }: Upstream,
-  submitter: Submitter,
-): StuckWriteWatch {
-  // Overload usually hits all nodes at once, and a load balancer must not lose them all to it.
-  const isExempt = (): boolean => isAlone() || lifecycle.isPaused || stalls.overloadMs() !== null;
-  return new StuckWriteWatch({ status, submitter, isExempt, lifecycle, logger });
 }
 
 function createAdmission(

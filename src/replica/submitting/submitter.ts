@@ -17,7 +17,7 @@ import type { Reservation } from "../admission/ledger.js";
 import { messagesIn, workOf } from "../scheduling/work.js";
 import { WriteScheduler } from "../scheduling/write-scheduler.js";
 import { type Ahead, type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
-import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
+import { CHECK_MS, CommitProgress } from "./commit-progress.js";
 import { checkAgain } from "./schema-revision.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
@@ -43,8 +43,8 @@ const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 
 export class Submitter {
   readonly writes: WriteScheduler;
+  readonly progress: CommitProgress;
   readonly #options: SubmitterOptions;
-  readonly #losses: LossDetector;
   readonly #encoder = new EnvelopeEncoder();
   #waiting: Done[] = [];
   #reservations: Reservation[] = [];
@@ -84,13 +84,11 @@ export class Submitter {
    * here until Raft accepts it. New batches wait until this list is empty, which keeps commands in order.
    */
   #unsent: Batch[] = [];
-  #appliedBatches = 0;
-  #isOvertaken = false;
 
   constructor(options: SubmitterOptions) {
     this.#options = options;
     this.writes = new WriteScheduler({ ...options, queueWorkMax: options.limits.queueWorkMax });
-    this.#losses = new LossDetector(options, () => this.proposeAgain());
+    this.progress = new CommitProgress(options, () => this.proposeAgain());
   }
 
   /**
@@ -144,16 +142,6 @@ export class Submitter {
     return this.#options.ledger.bytes;
   }
 
-  /** The number of this submitter's batches that have been applied. */
-  get appliedBatches(): number {
-    return this.#appliedBatches;
-  }
-
-  /** Whether a later batch or a probe has reached the log before the oldest pending batch, which was thus lost. */
-  get isOvertaken(): boolean {
-    return this.#isOvertaken;
-  }
-
   /** Handles an applied batch. If it came from this submitter, passes the results to its callers in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
@@ -161,10 +149,7 @@ export class Submitter {
       this.#checkAgain();
       return;
     }
-    if (applied.sequence > (this.#inFlight[0]?.sequence ?? Number.POSITIVE_INFINITY))
-      this.#isOvertaken = true;
-    if (applied.sequence > PROBE_SEQUENCE) this.#losses.probeArrived(applied.sequence);
-    else if (applied.outcome === "out-of-order") this.#losses.arrivedOutOfOrder();
+    this.progress.arrived(applied, this.#inFlight[0]?.sequence);
     if (applied.outcome !== "applied") return;
     const batch = this.#next(applied.sequence);
     const followers = applied.isLate ? this.#takeFollowers() : [];
@@ -176,7 +161,7 @@ export class Submitter {
     this.#respond(batch, (index) => applied.results[index]);
     for (const follower of followers) this.#respond(follower, () => LATE);
     const latencyMs = nowMs - batch.proposedMs;
-    this.#losses.measured(latencyMs);
+    this.progress.measured(latencyMs);
     this.#spacingMs =
       isAlone?.() === false ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax) : null;
     this.#resume();
@@ -233,7 +218,7 @@ export class Submitter {
    * without a leader says nothing about the connection to the new one.
    */
   leaderFound(): void {
-    this.#losses.measured(0);
+    this.progress.measured(0);
     if (this.#waiting.length > 0) this.#close();
     for (const batch of [...this.#inFlight, ...this.#closed]) batch.needsOutlivedMark = true;
     for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
@@ -242,7 +227,7 @@ export class Submitter {
 
   /** Proposes the batches in flight again, in order: a change of leader may have lost them. */
   proposeAgain(): void {
-    this.#losses.resent();
+    this.progress.resent();
     this.#unsent = [...this.#inFlight];
     this.#flush();
   }
@@ -255,7 +240,7 @@ export class Submitter {
     const open: Callers = { waiting: this.#waiting, reservations: this.#reservations };
     const batches = [...this.#inFlight, ...this.#closed, open];
     this.#inFlight.length = 0;
-    this.#isOvertaken = false;
+    this.progress.finished();
     this.#unsent = [];
     this.#closed.length = 0;
     this.#clearOpen();
@@ -317,7 +302,7 @@ export class Submitter {
       }
       this.#closed.shift();
       batch.proposedMs = this.#options.clock.monotonicMs();
-      if (this.#inFlight.length === 0) this.#losses.moved(batch.proposedMs);
+      if (this.#inFlight.length === 0) this.progress.proposed(batch.proposedMs);
       this.#inFlight.push(batch);
     }
   }
@@ -391,9 +376,7 @@ export class Submitter {
       );
     if (this.#unsent[0] === batch) this.#unsent.shift();
     this.#dequeue(batch);
-    this.#appliedBatches += 1;
-    this.#isOvertaken = false;
-    this.#losses.moved(this.#options.clock.monotonicMs());
+    this.progress.finished();
     return batch;
   }
 
@@ -422,7 +405,7 @@ export class Submitter {
       }
       this.writes.advance();
       if (this.#inFlight.length > 0 && !this.#options.isLeader())
-        this.#losses.check(nowMs, this.#incarnation);
+        this.progress.check(nowMs, this.#incarnation);
     });
   }
 
