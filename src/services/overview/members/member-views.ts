@@ -39,12 +39,12 @@ const memberView = z.object({
   mayReplicate: z.boolean(),
   /** The members that need a snapshot or much of the log. Only the leader knows them. */
   farBehind: z.array(z.string()),
-  /** How long ago it gave up leadership because of its slow disk, or `null` if it has not since it started. */
+  /** How long ago it tried to hand over leadership because of a fault, or `null` if it has not since it started. */
   handedOverMs: z.number().nullable(),
   // Releases up to 1.2 omit the remaining fields.
   /** The members to which it is connected, or was within `REACHED_MS`. */
   reached: z.array(z.string()).optional(),
-  /** Whether its writes are stuck (see src/replica/watches/stuck-write-watch.ts). */
+  /** Whether its writes are stuck (see src/replica/submitting/commit-progress.ts). */
   cannotCommit: z.boolean().optional(),
   /** How long ago it gave up leadership because it committed nothing, or `null` if it has not since it started. */
   steppedDownAgoMs: z.number().nullable().optional(),
