@@ -16,8 +16,8 @@ import type { Edit, Mutant } from "./mutant.js";
 /** The npm scope of the consensus engine, which is the only dependency that a planted bug may change. */
 const SCOPE = "@coaty";
 const PACKAGE = "consensus.raft";
-/** The folders of dist/ that the simulator imports from. */
-const SIMULATED = ["clients", "cluster", "common", "load", "src", "test"];
+/** The folders and files of dist/ that the simulator loads. */
+const SIMULATED = ["clients", "cluster", "common", "load", "src", "test", "schema-validator.cjs"];
 
 /** The location of a changed program's simulator, and a function that deletes the copy. */
 export interface ChangedProgram {
@@ -61,8 +61,8 @@ function apply(base: string, { file, find, replace }: Edit): void {
 export function changedProgram({ edits }: Mutant): ChangedProgram {
   const root = repositoryRoot();
   const base = temporaryDirectory("mutant");
-  for (const folder of SIMULATED)
-    cpSync(join(root, "dist", folder), join(base, "dist", folder), {
+  for (const name of SIMULATED)
+    cpSync(join(root, "dist", name), join(base, "dist", name), {
       recursive: true,
       filter: (path) => !path.endsWith(".map"),
     });
