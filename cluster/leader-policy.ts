@@ -25,6 +25,8 @@ export interface Fitness {
   readonly writeMs: number;
   /** For how long most of its writes have been slow. The leader knows this only of itself. */
   readonly slowForMs: number;
+  /** Whether a handover would interrupt a snapshot that it is sending. */
+  readonly isSendingSnapshot: boolean;
   /** Whether it has finished starting, and reaches every member that the leader does. */
   readonly isSettled: boolean;
   /** How long ago it last tried to hand over because of a fault, or `null` if it has not since it started. */
@@ -44,8 +46,8 @@ const COOL_DOWN_MS = 60_000;
 const SLOW_FOR_MS = 10_000;
 /** How many times faster than a slow leader's disk another one must be. */
 const FASTER_FACTOR = 4;
-/** For how long a member that has handed over is presumed to be slow as a leader, however fast it is as a follower. */
-const PRESUMED_SLOW_MS = 3_600_000;
+/** For how long a handover counts against a member, whose fault may show again as soon as it leads. */
+const REMEMBERED_MS = 3_600_000;
 
 /** Returns the worst fault that a leader can see without asking the other voters. */
 export function ownFaultOf({ hasFreeSpace, isDamaged, slowForMs }: Fitness): LeaderFault | null {
@@ -60,17 +62,19 @@ export function chooseHandover(leader: Fitness, others: readonly Fitness[]): Han
     2 * others.filter(test).length > others.length + 1;
   const isFast = ({ writeMs }: Fitness): boolean =>
     writeMs <= Math.min(SLOW_WRITE_MS, leader.writeMs / FASTER_FACTOR);
+  // Each new leader restarts a snapshot's download, which would never end if leadership kept coming back.
+  const isCoolingDown = hasHandedOverWithin(leader, leader.isSendingSnapshot ? REMEMBERED_MS : COOL_DOWN_MS);
 
   /** Returns the leader's fault that `voter` would cure, going from the worst fault to the mildest. */
   const curedBy = (voter: Fitness): LeaderFault | null => {
     const isCaughtUp = voter.lacks === "nothing";
     if (!voter.hasFreeSpace || voter.lacks === "snapshot") return null;
     if (!leader.hasFreeSpace && isCaughtUp && isMajority((it) => it.hasFreeSpace)) return "full";
-    if (voter.isDamaged || hasHandedOverWithin(leader, COOL_DOWN_MS)) return null;
+    if (voter.isDamaged || isCoolingDown) return null;
     if (leader.isDamaged && isCaughtUp) return "damaged";
     if (voter.history !== "same") return voter.history === "more" ? "short-history" : null;
     if (leader.slowForMs < SLOW_FOR_MS || !isMajority(isFast)) return null;
-    const isProven = voter.isSettled && !hasHandedOverWithin(voter, PRESUMED_SLOW_MS);
+    const isProven = voter.isSettled && !hasHandedOverWithin(voter, REMEMBERED_MS);
     return isCaughtUp && isFast(voter) && isProven ? "slow" : null;
   };
 

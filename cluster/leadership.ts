@@ -90,12 +90,15 @@ export class Leadership {
   }
 
   async #reconsider(receiver: NodeId | null): Promise<void> {
-    const { core, isAlive } = this.#options;
+    const { core, isAlive, catchUps } = this.#options;
     const { term, progress } = core.status();
     // This is read first, because a damaged file may be repaired before the voters have responded.
     const own = this.#ownFitness();
     const isSnapshotNeeded =
       receiver !== null || [...progress].some(([id, it]) => it.awaitsSnapshot && isAlive(id));
+    const isSendingSnapshot = [...progress.keys()].some(
+      (id) => receiver === null && catchUps.of(id)?.by === "snapshot",
+    );
     const candidates = this.#others().filter((voter) => voter !== receiver && isAlive(voter));
     const reports = await this.source.ask(candidates, isSnapshotNeeded);
     if (core.isLeader && core.term === term && !core.status().isTransferring) {
@@ -106,7 +109,7 @@ export class Leadership {
           ...(voter === receiver && { lacks: "snapshot" }),
         }),
       );
-      const handover = chooseHandover({ ...own, handedOverMs: this.handedOverMs }, others);
+      const handover = chooseHandover({ ...own, isSendingSnapshot, handedOverMs: this.handedOverMs }, others);
       if (handover !== null) this.#attempt = this.#handOver(handover);
     }
     await this.#attempt;
@@ -154,6 +157,7 @@ export class Leadership {
       history: "same",
       writeMs: Number.POSITIVE_INFINITY,
       slowForMs: 0,
+      isSendingSnapshot: false,
       isSettled: true,
       handedOverMs: null,
     };

@@ -48,6 +48,7 @@ it("a disk that is not four times faster than the leader's does not count", () =
     history: "same",
     writeMs,
     slowForMs: id === "1" ? 10_000 : 0,
+    isSendingSnapshot: false,
     isSettled: true,
     handedOverMs: null,
   });

@@ -74,6 +74,12 @@ test.each<[string, Faults[], string[], string]>([
     [],
     "1 2 3",
   ],
+  [
+    "a damaged leader to which 1.3.0 hands back for its longer retention finishes the snapshot first",
+    [{ isDamaged: true, keepsMore: true }, { slow: "always" }, { needsSnapshot: true }],
+    ["2"],
+    "1 2 1 3",
+  ],
 ])("%s", async (_title, faults, old, path) => {
   const cluster = new ModelCluster(faults, mixed(old));
   await cluster.run(600);
@@ -98,17 +104,18 @@ test("while the faults stay the same, leadership settles on a member that is as 
   }
 });
 
-test("leadership also settles beside members of 1.3.0, of which one has faults", async () => {
+test("beside members of 1.3.0, of which one has faults, leadership stops moving to and from this build", async () => {
   for (const seed of SEEDS) {
     const { unit } = seededRandom(seed);
     const faults = drawFaults(unit);
     const old = faults.flatMap((_, at) => (unit() < 0.5 ? [String(at + 1)] : []));
-    // Two such members with faults can pass leadership back and forth between themselves.
     for (const id of old.slice(1)) faults[Number(id) - 1] = {};
     const cluster = new ModelCluster(faults, mixed(old));
     await cluster.run(600);
     const story = `seed ${seed}, old ${old}, leaders ${pathOf(cluster)}, faults ${JSON.stringify(faults)}`;
-    expect(cluster.moves.at(-1)?.second ?? 0, story).toBeLessThan(400);
+    // Two members of 1.3.0 can still pass leadership back and forth between themselves.
+    const own = cluster.moves.filter(({ from, to }) => !old.includes(from) || !old.includes(to));
+    expect(own.at(-1)?.second ?? 0, story).toBeLessThan(400);
     for (const move of cluster.moves) if (!old.includes(move.from)) expectFitSuccessor(move, story);
   }
 });

@@ -67,6 +67,10 @@ export class ModelCluster {
     return !isDown && !isBehind && !needsSnapshot;
   }
 
+  isDownloading(id: string): boolean {
+    return this.faultsOf(id).needsSnapshot === true && this.#download?.term === this.term;
+  }
+
   writeMsOf(id: string): number {
     const { slow } = this.faultsOf(id);
     return slow === "always" || (slow === "as leader" && id === this.leaderId) ? 600 : Number(id);

@@ -33,7 +33,14 @@ export function leadershipOf(
     isAlive: (member) => !cluster.faultsOf(member).isDown,
     catchUps: {
       of: (member) =>
-        cluster.isCaughtUp(member) ? undefined : { by: "log", bytesLeft: 1, bytesTotal: 1, secondsLeft: 1 },
+        cluster.isCaughtUp(member)
+          ? undefined
+          : {
+              by: cluster.isDownloading(member) ? "snapshot" : "log",
+              bytesLeft: 1,
+              bytesTotal: 1,
+              secondsLeft: 1,
+            },
     },
     diskPressure: {
       diskOf: (member) => ({
