@@ -1,7 +1,7 @@
 /**
  * Asks each member which cluster version it supports, to find the newest one that all can use. The cluster
  * version identifies the state machine's logic, which must be the same on all members even if they run
- * different releases. The oldest releases do not answer this RPC, and support only version 1.
+ * different releases.
  */
 
 import type { NodeId } from "./base/types.js";
@@ -26,10 +26,19 @@ export class ClusterVersions {
   readonly #id: NodeId;
   readonly #calls: Calls;
   readonly #membership: Pick<RaftMembership, "addresses">;
+  /** Returns whether a member is running, but cannot connect because its release is too old. */
+  readonly #isTooOld: (member: NodeId) => boolean;
   /** The newest cluster version that each member supports, according to its latest response. */
   readonly #known = new Map<NodeId, number>();
 
-  constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<RaftMembership, "addresses">) {
+  constructor(
+    id: NodeId,
+    calls: Calls,
+    newest: number,
+    membership: Pick<RaftMembership, "addresses">,
+    isTooOld: (member: NodeId) => boolean,
+  ) {
+    this.#isTooOld = isTooOld;
     this.#id = id;
     this.#calls = calls;
     this.limit = newest;
@@ -65,12 +74,14 @@ export class ClusterVersions {
 
   async #ask(member: NodeId): Promise<number | null> {
     if (member === this.#id) return this.limit;
+    // Such a member is not absent, so an upgrade must wait for it.
+    if (this.#isTooOld(member)) return FIRST_CLUSTER_VERSION;
     try {
       const { params } = await this.#calls.call(member, METHOD, {}, { timeoutMs: TIMEOUT_MS });
       const { newest, limit } = objectFields(params);
-      if (!isCount(newest)) return null;
+      if (!isCount(newest) || !isCount(limit)) return null;
       this.#known.set(member, newest);
-      return isCount(limit) ? limit : newest;
+      return limit;
     } catch {
       return null;
     }

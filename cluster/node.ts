@@ -142,7 +142,13 @@ export class RaftNode {
       this.#core,
       electionMs,
     );
-    this.clusterVersions = new ClusterVersions(id, this.calls, options.clusterVersion, this.#membership);
+    this.clusterVersions = new ClusterVersions(
+      id,
+      this.calls,
+      options.clusterVersion,
+      this.#membership,
+      (member) => this.peers().some((peer) => peer.id === member && peer.isTooOld === true),
+    );
     this.#notices = new CommitNotices((message) => this.#send(message), after);
     this.#proposals = new ForwardedProposals({
       core: this.#core,

@@ -8,15 +8,17 @@ import { outcomeOf } from "../../support/played-member.js";
 let ticker: HandTicker;
 let peers: CallingPeers;
 let leader: ClusterVersions;
+let tooOld: string;
 
 const membership = { addresses: () => new Map(["1", "2", "3"].map((id) => [id, ""])) };
 
 const join = (id: string, newest: number): ClusterVersions =>
-  new ClusterVersions(id, peers.join(id), newest, membership);
+  new ClusterVersions(id, peers.join(id), newest, membership, (member) => member === tooOld);
 
 beforeEach(() => {
   ticker = new HandTicker();
   peers = new CallingPeers(ticker);
+  tooOld = "";
   leader = join("1", 5);
 });
 
@@ -36,6 +38,14 @@ test("there is no common cluster version if a member's release lacks the RPC", a
   join("2", 5);
   peers.join("3");
   expect(await outcomeOf(ticker, leader.common())).toBe(null);
+});
+
+test("a running member that is too old to connect lacks every later version, and is not taken for absent", async () => {
+  join("2", 5);
+  tooOld = "3";
+  expect([...((await outcomeOf(ticker, leader.limits())) as Map<string, number>).values()]).toEqual([
+    5, 5, 1,
+  ]);
 });
 
 test("there is no common cluster version while a member is unreachable", async () => {

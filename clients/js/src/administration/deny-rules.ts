@@ -20,7 +20,7 @@ export class DenyRules {
 
   /**
    * Denies a user or `@group` the permissions in `rights` on a topic filter. The rule overrides every grant,
-   * but does not apply to administrators. Throws `upgrade_pending` below cluster version 11.
+   * but does not apply to administrators.
    */
   async add(
     to: string,
