@@ -132,6 +132,8 @@ export interface Decision {
    * That happens, for example, if this node's disk was wiped.
    */
   readonly expectsOtherDirectory?: true;
+  /** Set if the connecting peer has dialed an id that this node had before it replaced itself. */
+  readonly dialsFormerId?: true;
   /** Set if the connecting peer is authenticated, and either node is empty. */
   readonly probe?: InboundDial;
 }
@@ -350,6 +352,7 @@ export class AcceptorHandshake {
         lane,
         refusal,
         ...(expectsOtherDirectory && { expectsOtherDirectory }),
+        ...(isReplacementId(this.#self.id, to) && { dialsFormerId: true }),
         ...(isCredible && isProbe(this.#self, peer) && { probe: { peer, to, toTag } }),
       },
     };

@@ -7,6 +7,7 @@
  * the frame is dropped: it would be stale, and both Raft and RPC callers retry.
  */
 
+import { isReplacementId } from "../base/replacement-ids.js";
 import type { NodeId, Timers } from "../base/types.js";
 import {
   type EncodedFrame,
@@ -266,6 +267,8 @@ export class PeerLink {
       const refusal = handshake.verdict(content);
       if (isProbe(this.#options.self(), this.#acceptor)) this.#probed(this.#acceptor, refusal?.code ?? null);
       else if (refusal === null) this.#welcomed(this.#acceptor);
+      else if (refusal.code === "wrong_node_id" && isReplacementId(this.#acceptor.id, this.#options.peer))
+        this.#connection?.fail(new Error(`node ${this.#acceptor.id} is replacing it`));
       else this.#refused(refusal);
     } else throw malformedFrame(`kind ${kind} in a handshake`);
   }

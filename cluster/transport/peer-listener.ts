@@ -293,7 +293,8 @@ class AcceptedConnection {
     else this.#connection?.end(encodeLinkFrame(WireKind.Verdict, handshake.refuseDuplicate(refusal)));
   }
 
-  #conclude(verdict: Uint8Array, { peer, lane, refusal, expectsOtherDirectory, probe }: Decision): void {
+  #conclude(verdict: Uint8Array, decision: Decision): void {
+    const { peer, lane, refusal, expectsOtherDirectory, dialsFormerId, probe } = decision;
     if (probe !== undefined) {
       this.#connection?.end(verdict);
       this.#options.onDialed?.(probe);
@@ -303,7 +304,9 @@ class AcceptedConnection {
     if (refusal === "wrong_node_id") this.#options.duplicates.dialedBy(peer);
     if (refusal !== null) {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote, reason: refusalText(refusal) };
-      this.#options.onWarning(facts, "a node was refused at the peer port");
+      // The members keep dialing a replaced id until they learn of its removal, which is no mistake.
+      const isExpected = refusal === "wrong_node_id" && dialsFormerId;
+      if (!isExpected) this.#options.onWarning(facts, "a node was refused at the peer port");
       // Close gracefully so that the peer can read the rejection. The handshake timeout still limits how long
       // the connection stays open.
       this.#connection?.end(verdict);

@@ -35,6 +35,7 @@ test("each initial member in turn loses its disk and is replaced automatically, 
   await three.wipe();
   await three.start();
   await three.expectVoters(1001, 1002, 1003);
+  for (const { lines } of all) expect(JSON.stringify(lines)).not.toContain("wrong_node_id");
 
   await Promise.all(all.map((it) => it.stop()));
   await dryRunNode(one.config(), silentLogger, () => undefined);

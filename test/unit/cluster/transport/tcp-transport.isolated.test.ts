@@ -325,6 +325,14 @@ describe("an unexpected peer", () => {
     expect(one.refused[0]?.peer).toBe("3");
   });
 
+  test("that dials a member which has replaced itself finds it unreachable, and is not called wrong", async () => {
+    const [one, two] = [makePeer("1"), makePeer("1002")];
+    await pairOf(one, two);
+    await until(() => one.warnings.length > 0 || one.refused.length > 0);
+    expect([one.refused, two.warnings]).toEqual([[], []]);
+    expect(one.warnings).toEqual(["a peer cannot be reached; the node keeps trying to connect"]);
+  });
+
   test.each([
     ["forges another sender", heartbeat(2, "3", "2")],
     ["sends a message addressed to another node", heartbeat(2, "1", "9")],
