@@ -76,7 +76,7 @@ export interface ClusterControl {
    */
   removeMember(id: string): Promise<void>;
   /**
-   * Transfers leadership to the voter `to`, or to the most up-to-date voter if `to` is `null`. Resolves with
+   * Transfers leadership to the voter `to`, or to the fittest voter if `to` is `null`. Resolves with
    * the new leader's id. Rejects with `member_unknown` or `transfer_failed`.
    */
   transferLeadership(to: string | null): Promise<string>;

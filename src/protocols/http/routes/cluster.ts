@@ -245,7 +245,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "POST",
     path: "/cluster/leader",
     tag: "cluster",
-    summary: "Transfers leadership to the given voter, or by default to the most up-to-date voter",
+    summary: "Transfers leadership to the given voter, or by default to the fittest one",
     requires: "admin",
     body: z.strictObject({ id: memberId.optional() }).meta({ id: "NewLeader" }).optional(),
     response: {
