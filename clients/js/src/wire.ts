@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 8578237882445c41ea7671642901b605fd41a1312e1a3f1e4c8163060911862b
+ * Hash of the schemas and these types: 621ed7bb01393a8a20c34d044b82bf93b3062899dab12f4b2886b59e44bb01bc
  */
 export interface components {
     schemas: {
@@ -1616,8 +1616,8 @@ export interface components {
             readonly dead: number;
             /** The topic of the group's dead letters. */
             readonly deadTopic: string;
-            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
-            readonly drops: components["schemas"]["ShareDrops"] | null;
+            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. */
+            readonly drops: components["schemas"]["ShareDrops"];
         };
         readonly ShareWorker: {
             readonly clientId: string;
@@ -1711,8 +1711,8 @@ export interface components {
             readonly dead: number;
             /** The topic of the group's dead letters. */
             readonly deadTopic: string;
-            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
-            readonly drops: components["schemas"]["ShareDrops"] | null;
+            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. */
+            readonly drops: components["schemas"]["ShareDrops"];
         };
         readonly NewShareGroup: {
             /** Where a group starts that is new or has ended: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. Defaults to `latest`. */
@@ -2425,8 +2425,7 @@ export interface components {
         readonly ImportedAccess: {
             readonly users: number;
             readonly grants: number;
-            /** Omitted if the cluster's version has no deny rules. */
-            readonly denyRules?: number;
+            readonly denyRules: number;
             /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
             readonly differenceCount?: number;

@@ -50,7 +50,7 @@ export async function takeJob(ask: Ask, consumer: string): Promise<Held> {
   return { consumer, receipt: job.receipt };
 }
 
-export function requesting(topic: string, payload: string): Request {
+function requesting(topic: string, payload: string): Request {
   return ["POST", `/topic/requests?topic=${topic}&timeout=20`, payload];
 }
 

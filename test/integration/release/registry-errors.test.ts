@@ -1,6 +1,10 @@
 /** Tests which of skopeo's errors mean that a version is not yet published. Any other must stop a release. */
 import { expect, it } from "vitest";
-import { NOT_IN_OCI_REGISTRY } from "../../../build/release/registries.js";
+
+// The build scripts are JavaScript, which the tests' compiler settings do not read.
+const { NOT_IN_OCI_REGISTRY } = await import(
+  new URL("../../../build/release/registries.js", import.meta.url).href
+);
 
 const printed = (reference: string, reason: string): string =>
   `level=fatal msg="Error parsing image name: reading manifest ${reference} in registry.example:5000/team/a: ${reason}"`;
