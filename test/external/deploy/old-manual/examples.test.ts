@@ -29,7 +29,7 @@ const MANUAL = [
   "clients/chat/README.md",
 ];
 
-/** The release's tests that run examples. Where only one test of a file does, a part of its title selects it. */
+/** The release's tests that run examples. Where only one test of a file does, a pattern for its title selects it. */
 const TESTS: readonly (readonly [path: string, title?: string])[] = [
   ["test/integration/docs"],
   ["test/integration/access/tokens.pages.test.ts"],
@@ -95,7 +95,7 @@ it("each upgrade step has a row in the changelog", () => {
   expect(UPGRADE_STEPS.filter(({ row }) => !rows.some((text) => row.test(text)))).toEqual([]);
 });
 
-it.for(TESTS)("the release's tests in %s pass", async ([path, title = ""]) => {
+it.for(TESTS)("the release's tests in %s pass", async ([path, title = "."]) => {
   const report = join(emptyFolder(), "report.json");
   const reporters = ["--reporter=minimal", "--reporter=json", `--outputFile.json=${report}`];
   const args = ["run", path, `--testNamePattern=${title}`, ...reporters];
@@ -107,7 +107,7 @@ it.for(TESTS)("the release's tests in %s pass", async ([path, title = ""]) => {
   const { testResults }: JsonTestResults = JSON.parse(readFileSync(report, "utf8"));
   const tests = testResults
     .flatMap((file) => file.assertionResults)
-    .filter((test) => test.fullName.includes(title));
+    .filter((test) => new RegExp(title).test(test.fullName));
   expect(tests).not.toEqual([]);
   expect(tests.filter((test) => test.status !== "passed").map((test) => test.fullName)).toEqual([]);
 });
