@@ -64,7 +64,7 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   },
   {
     // The chat and the thermostats serve the client's modules, which are now in subfolders.
-    row: /dist\/client/,
+    row: /dist\/client.*subfolders/,
     file: "clients/examples/back-end.js",
     from: "readdirSync(folder)",
     to: "readdirSync(folder, { recursive: true })",
