@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: a1e05bcdaa36b8c337a36e57f0581e7e92e28b127d5a056297fb448c80140e0d
+ * Hash of the schemas and these types: 84b1eb0f6e8fcc39b83837257e7e58d92fd4fd6f790a1cdc5d04240392d30f71
  */
 export interface components {
     schemas: {
@@ -1616,8 +1616,8 @@ export interface components {
             readonly dead: number;
             /** The topic of the group's dead letters. */
             readonly deadTopic: string;
-            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
-            readonly drops: components["schemas"]["ShareDrops"] | null;
+            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. */
+            readonly drops: components["schemas"]["ShareDrops"];
         };
         readonly ShareWorker: {
             readonly clientId: string;
@@ -1711,8 +1711,8 @@ export interface components {
             readonly dead: number;
             /** The topic of the group's dead letters. */
             readonly deadTopic: string;
-            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
-            readonly drops: components["schemas"]["ShareDrops"] | null;
+            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. */
+            readonly drops: components["schemas"]["ShareDrops"];
         };
         readonly NewShareGroup: {
             /** Where a group starts that is new or has ended: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. Defaults to `latest`. */
@@ -2425,8 +2425,7 @@ export interface components {
         readonly ImportedAccess: {
             readonly users: number;
             readonly grants: number;
-            /** Omitted if the cluster's version has no deny rules. */
-            readonly denyRules?: number;
+            readonly denyRules: number;
             /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
             readonly differenceCount?: number;
