@@ -1,4 +1,5 @@
 /** Tests bridges in the state machine, and the stored format of their commands and records, which later builds must still read. */
+
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {
@@ -13,6 +14,7 @@ import { Machine, type MachineOptions } from "../../../src/state-machine/machine
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { put, started } from "../consumers/script.js";
+import { inCurrentFormat } from "../golden/compare.js";
 import { readGolden } from "../golden/read-golden.js";
 import { appended, START_MS } from "../state-machine/driver.js";
 import { publish } from "../state-machine/fleet-commands.js";
@@ -148,7 +150,7 @@ it("after a restore, a bridge is paused and keeps its counters", () => {
 it("bridge commands match their golden encoding", () => {
   const { receive, report } = setUp();
   const commands = [receive(), report("linked", "5.0"), report("refused", "a"), report("note", "b")];
-  expect(hex(encodeEnvelope(envelopeOf(...commands)))).toBe(hex(golden.get("commands")!));
+  expect(hex(encodeEnvelope(envelopeOf(...commands)))).toBe(hex(inCurrentFormat(golden.get("commands"))));
   expect(decodeEnvelope(golden.get("commands")!).commands).toEqual(commands);
 });
 

@@ -10,7 +10,7 @@ import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 const ATTEMPTS_MAX = 1_000_000;
-export const GIVE_UP_SECONDS = limits.giveUpMs / 1_000;
+const GIVE_UP_SECONDS = limits.giveUpMs / 1_000;
 const GIVE_UP_SECONDS_MAX = 365 * 86_400;
 
 export type RetrySettings = Pick<
