@@ -152,6 +152,8 @@ export interface RetentionLimits {
    * consumers still need. It is in addition to `bytesMax`, and defaults to 0.
    */
   readonly heldBytesMax?: number;
+  /** See `RewritePolicy.mayCompress`. QoS 0 messages are removed from between others only by compression. */
+  readonly mayCompress?: boolean;
   /**
    * Chooses which unread messages to drop when subscribers' backlogs exceed their disk limit, for example
    * those of the user with the most unread data. By default, the oldest go first. Called after

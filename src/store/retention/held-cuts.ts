@@ -58,6 +58,8 @@ export interface HeldExcess {
    */
   readonly segments: readonly { readonly segment: Segment; readonly bytes: number }[];
   readonly excessBytes: number;
+  /** Whether compaction can remove QoS 0 messages from between others. If not, sessions pay for them too. */
+  readonly mayRemoveQos0: boolean;
 }
 
 /**
@@ -135,7 +137,7 @@ export async function cutsOfHeld(
       Math.min(consumerCut, range.sessionsAbove),
     );
     if (cut > range.above) cuts.set(id, cut);
-    const losesQos0 = consumerCut > Math.max(cut, range.consumersAbove);
+    const losesQos0 = excess.mayRemoveQos0 && consumerCut > Math.max(cut, range.consumersAbove);
     if (losesQos0) lostAbove.set(id, range.consumersAbove);
     const left = losesQos0 ? { ...range, consumersAbove: consumerCut } : range;
     if (left.consumersAbove > range.above) through.set(id, left.consumersAbove);
@@ -187,7 +189,7 @@ async function cutsByRank(
 }
 
 async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> {
-  const { ranges, segments, excessBytes } = excess;
+  const { ranges, segments, excessBytes, mayRemoveQos0 } = excess;
   const topicIds: number[] = [];
   const addRows = (isHeld: (range: HeldRange) => boolean): Map<number, number> =>
     new Map(ranges.filter(isHeld).map(({ state: { ref } }) => [ref.id, topicIds.push(ref.id) - 1]));
@@ -215,7 +217,7 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
         bytes[row * spans + span] = (bytes[row * spans + span] ?? 0) + more;
         needed += more;
       };
-      const unneeded = await measureSegment(parts, part.segment, byTopic, addNeeded);
+      const unneeded = await measureSegment(parts, part.segment, { byTopic, mayRemoveQos0 }, addNeeded);
       const freed = unneeded === 0 ? 0 : (part.bytes * unneeded) / (needed + unneeded);
       qos0Bytes.set(part.segment.number, unneeded);
       freedBytes += freed;
@@ -237,7 +239,7 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
 async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,
   segment: Segment,
-  byTopic: ReadonlyMap<number, HeldRange>,
+  { byTopic, mayRemoveQos0 }: { byTopic: ReadonlyMap<number, HeldRange>; mayRemoveQos0: boolean },
   addNeeded: (holders: RowHolders, topicId: number, bytes: number) => void,
 ): Promise<number> {
   const mixed = new Map<number, ScanRange & { readonly consumerBytes: number }>();
@@ -248,7 +250,7 @@ async function measureSegment(
     addNeeded("consumers", id, bytesBetween(blocks, range.above, above));
     const diskBytes = bytesBetween(blocks, above, through);
     if (diskBytes === 0) return;
-    if (table.qos0.mayHaveQos0(state, Math.max(above, segment.basePosition))) {
+    if (mayRemoveQos0 && table.qos0.mayHaveQos0(state, Math.max(above, segment.basePosition))) {
       const consumerBytes = bytesBetween(blocks, Math.max(above, consumersAbove), through);
       mixed.set(id, { above, through, diskBytes, consumerBytes });
     } else addNeeded("sessions", id, diskBytes);

@@ -152,7 +152,7 @@ export class RetentionRound implements RetentionOutcome {
       ranges.push({ state, above, through, sessionsAbove, consumersAbove, losslessAbove });
     });
     // QoS 0 messages that lie between needed messages are filtered out while their segment is compressed.
-    const excess = { ...held, ranges };
+    const excess = { ...held, ranges, mayRemoveQos0: this.#policy.mayCompress !== false };
     const { cuts, qos0, kept } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
     this.excess = kept;
     this.qos0Removal = qos0;

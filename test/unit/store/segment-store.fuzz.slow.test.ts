@@ -64,7 +64,6 @@ function append(
   stream: Stream,
   chance: Chance,
   forgotten: ReadonlySet<number> = new Set(),
-  lowerQos: 0 | 1 = 0,
 ): void {
   const topics = Array.from({ length: 1 + chance.below(80) }, () => chance.topic());
   const batch = topics
@@ -78,7 +77,7 @@ function append(
         publisher: PUBLISHERS[chance.below(2) === 0 ? 1 : chance.below(PUBLISHERS.length)]!,
         properties: new Uint8Array(chance.below(4) === 0 ? chance.below(300) : 0).fill(7),
         retain: chance.below(9) === 0,
-        qos: chance.below(2) === 0 ? lowerQos : 1,
+        qos: chance.below(2) === 0 ? 0 : 1,
       }),
     );
   for (const store of stores) store.append(batch);
@@ -221,8 +220,7 @@ describe("retention keeps the messages that a reader holds, or reports them as l
     /** By topic: a reader needs the messages above this position. It advances now and then. */
     const above = new Map<number, number>();
     for (let round = 0; round < 12; round += 1) {
-      // Sessions hold no QoS 0 messages, whose removal qos0-backlog.test.ts tests.
-      for (let i = 0; i < 8; i += 1) append([store], stream, chance, new Set(), 1);
+      for (let i = 0; i < 8; i += 1) append([store], stream, chance);
       mark = await store.sync();
       for (let i = 0; i < 12; i += 1) {
         const topic = chance.topic();
@@ -235,6 +233,7 @@ describe("retention keeps the messages that a reader holds, or reports them as l
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
       const outcome = await store.retain({
+        mayCompress: false,
         cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax,
         heldBytesMax,
