@@ -43,7 +43,11 @@ export class RemovalObserver {
     });
     // The simulated payloads compress to almost nothing, and would never fill a disk.
     const mayCompress = setting.profile.disks === null;
-    intercept(store, "retain", (retain) => (policy) => this.#observeRound(policy, () => retain(policy)));
+    intercept(
+      store,
+      "retain",
+      (retain) => (policy) => this.#observeRound(policy, () => retain({ ...policy, mayCompress })),
+    );
     intercept(store, "rewrite", (rewrite) => async (policy) => {
       const outcome = await rewrite({ ...policy, mayCompress });
       this.storedBytes = store.bytes();
@@ -116,6 +120,7 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
+      backlogsCountQos0: profile.disks !== null,
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,

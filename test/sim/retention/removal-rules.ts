@@ -59,6 +59,8 @@ export interface Round {
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
+  /** Whether QoS 0 messages count towards backlogs. */
+  readonly backlogsCountQos0: boolean;
   /** Every cursor that sessions, shared subscriptions and consumers may have held during the round. */
   readonly cursors: Cursor[];
   readonly before: Floors;
@@ -212,11 +214,11 @@ export class RemovalRules {
 
   /** Decides whether the backlogs can have exceeded their limit in this round. */
   judgeBacklog(): Verdict {
-    const { cursors, settings, disk } = this.#round;
+    const { cursors, settings, backlogsCountQos0, disk } = this.#round;
     const unsent = this.#topics().flatMap((topic) =>
       this.#storedBefore(topic).filter((it) => isAhead(cursors, topic, it)),
     );
-    const counted = unsent.filter(({ qos }) => qos > 0);
+    const counted = unsent.filter(({ qos }) => qos > 0 || backlogsCountQos0);
     const bytes = this.#diskBytesMax([...counted, ...this.#topics().flatMap((it) => this.#inFirstBlock(it))]);
     const limit = disk === null ? settings.sessionBacklogBytes : backlogLimitMin(disk, this.#sizes());
     if (bytes > limit) return { reason: "the backlog limit" };
