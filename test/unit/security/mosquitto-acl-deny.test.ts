@@ -187,3 +187,17 @@ it("an ACL imported with deny rules never allows more than mosquitto does, and l
     expect(wrong, `seed ${seed}:\n${file.text}${JSON.stringify(differences, null, 2)}`).toEqual([]);
   }
 });
+
+it("the import refuses a file with too many pairs of rules to compare", () => {
+  const lines = Array.from({ length: 1_001 }, (_, at) => `pattern read a${at}\npattern deny b${at}`);
+  expect(() => imported(lines.join("\n"), ["a"])).toThrow("too many deny lines");
+});
+
+it("for a line that it leaves out, the import suggests a narrower and a wider grant", () => {
+  const acl = "pattern home/#\npattern deny home/safe/#\nuser a\ntopic home/safe/door";
+  const grant = { to: "a", rights: ["read", "write"] };
+  expect(imported(acl, ["a"]).differences.flatMap(({ offers }) => offers)).toEqual([
+    { ...grant, filter: "home/NAME/#", effect: expect.stringContaining('other than "safe"') },
+    { ...grant, filter: "home/#", effect: expect.stringContaining("more than mosquitto") },
+  ]);
+});
