@@ -233,6 +233,7 @@ describe("retention keeps the messages that a reader holds, or reports them as l
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
       const outcome = await store.retain({
+        mayCompress: false,
         cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax,
         heldBytesMax,
