@@ -102,16 +102,16 @@ export interface Envelope {
    * Only entries with a `deadline` have this field.
    */
   readonly lagMs?: number;
-  /** The deadline after which the commands are rejected. Added in cluster version 7. */
+  /** The deadline after which the commands are rejected. */
   readonly deadline?: Deadline;
   /**
    * Set by the leader if the cluster's disks were full when it appended this log entry. Timed messages that
-   * are due, such as delayed publishes and wills, then wait for a later entry. Added in cluster version 8.
+   * are due, such as delayed publishes and wills, then wait for a later entry.
    */
   readonly lacksCapacity?: true;
   /**
    * Set if the messages that this log entry stores get a publisher. The choice is in the log, so that nodes
-   * with different settings store the same messages. Added in cluster version 10.
+   * with different settings store the same messages.
    */
   readonly recordsPublishers?: true;
   /**

@@ -1,7 +1,7 @@
 /**
  * The list of messages that a session, a shared subscription or a consumer passed without an acknowledgement.
  * Nothing is stored for a successful delivery: a message counts as acknowledged if the cursor has passed it,
- * and this list does not cover it. Added in cluster version 10.
+ * and this list does not cover it.
  *
  * Commands and state records encode a list in the same way:
  *
@@ -19,7 +19,7 @@ import { limits } from "../base/limits/limits.js";
  * - "removed": the node no longer stored the message.
  * - "skipped": a consumer no longer needed the message, for example because it had expired.
  * - "discarded": an operator discarded a consumer's job.
- * - "unconfirmed": a bridge sent the message at QoS 0. Added in cluster version 11.
+ * - "unconfirmed": a bridge sent the message at QoS 0.
  */
 export const DROP_REASONS = [
   "forgotten",

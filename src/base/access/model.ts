@@ -80,24 +80,18 @@ export interface Issuer {
 
 /**
  * Returns a token issuer's `adminGroup` setting, with its `@` prefix, or "" if it is not set. A client whose
- * token from this issuer lists that group is an administrator. The setting exists since cluster version 8.
+ * token from this issuer lists that group is an administrator.
  */
 export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
   return textIn(settings, "adminGroup");
 }
 
-/**
- * Returns the name of the claim in which an issuer's tokens carry their own grants, or "" if they carry none.
- * The setting exists since cluster version 10.
- */
+/** Returns the name of the claim in which an issuer's tokens carry their own grants, or "" if they carry none. */
 export function grantsClaimOf({ settings }: Pick<Issuer, "settings">): string {
   return textIn(settings, "grantsClaim");
 }
 
-/**
- * Returns whether an issuer's tokens may not use delayed messages and schedules. The setting exists since
- * cluster version 11.
- */
+/** Returns whether an issuer's tokens may not use delayed messages and schedules. */
 export function forbidsDelayed({ settings }: Pick<Issuer, "settings">): boolean {
   return valueIn(settings, "forbidDelayed") === true;
 }
@@ -112,7 +106,7 @@ export function allowsDelayed({ settings }: Pick<Issuer, "settings">): boolean {
 
 /**
  * Returns the user or group that may revoke an issuer's tokens without being an administrator, or "" if there
- * is none. The setting exists since cluster version 11.
+ * is none.
  */
 export function revokerOf({ settings }: Pick<Issuer, "settings">): string {
   return textIn(settings, "revoker");
@@ -145,7 +139,7 @@ export type AccessChange =
   /** Removes a user, together with the user's grants, limits and sessions. Its deny rules remain. */
   | { readonly op: "remove-user"; readonly name: string }
   | ({ readonly op: "grant" | "revoke" } & AccessGrant)
-  /** Adds or removes a deny rule, which wins over every grant. Available since cluster version 11. */
+  /** Adds or removes a deny rule, which wins over every grant. */
   | ({ readonly op: "deny" | "undeny" } & AccessGrant)
   /**
    * Sets the limits of a user or group. A group's limits apply to each of its users. `NO_LIMITS` removes the
@@ -158,7 +152,7 @@ export type AccessChange =
   | { readonly op: "set-key"; readonly key: string }
   /**
    * Records that a node checks credentials with an external login service. From then on, the whole cluster
-   * permanently requires clients to authenticate. Available since cluster version 7.
+   * permanently requires clients to authenticate.
    */
   | { readonly op: "use-login-service" };
 
@@ -194,7 +188,7 @@ export interface OwnGrants {
 }
 export const NO_GRANTS: OwnGrants = Object.freeze({ read: [], write: [] });
 
-/** The claims by which a token can be revoked. They are replicated since cluster version 11. */
+/** The claims by which a token can be revoked. */
 export interface TokenFacts {
   /** The time at which the token was issued, in whole seconds since 1970, or 0 if it does not say. */
   readonly iat: number;

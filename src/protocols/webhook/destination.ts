@@ -26,7 +26,7 @@ export interface WebhookDestination {
   readonly preset?: PresetName | undefined;
   /** The Telegram chat that gets the notifications. */
   readonly chat?: string | undefined;
-  /** Whether requests show each message's publisher. Since cluster version 10. */
+  /** Whether requests show each message's publisher. */
   readonly publisher?: true | undefined;
 }
 

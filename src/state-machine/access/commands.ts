@@ -3,13 +3,13 @@ import type { AccessChange, CertificateId, Identity } from "../../base/access/mo
 import type { Revocation, RevocationTarget } from "../../base/access/revocations.js";
 import type { Observation } from "../../base/access/token-observations.js";
 
-/** Atomically changes users, grants, deny rules, limits and token issuers. Added in cluster version 4. */
+/** Atomically changes users, grants, deny rules, limits and token issuers. */
 export interface ChangeAccessCommand {
   readonly kind: "change-access";
   readonly changes: readonly AccessChange[];
 }
 
-/** Invalidates one login cookie, including any copies of it. Added in cluster version 6. */
+/** Invalidates one login cookie, including any copies of it. */
 export interface LogOutCommand {
   readonly kind: "log-out";
   readonly user: string;
@@ -17,13 +17,13 @@ export interface LogOutCommand {
   readonly expiresAtMs: number;
 }
 
-/** Revokes one token, or a user's earlier tokens. Added in cluster version 11. */
+/** Revokes one token, or a user's earlier tokens. */
 export interface RevokeTokensCommand {
   readonly kind: "revoke-tokens";
   readonly revocation: Revocation;
 }
 
-/** Removes a revocation, so that its tokens or its certificate work again. Added in cluster version 11. */
+/** Removes a revocation, so that its tokens or its certificate work again. */
 export interface RestoreTokensCommand extends RevocationTarget {
   readonly kind: "restore-tokens";
 }
@@ -49,9 +49,7 @@ export type AccessCommand =
   | RevokeCertificatesCommand
   | ObserveTokenCommand;
 
-/**
- * The client on whose behalf a node submits a publish or a management command. Added in cluster version 6.
- */
+/** The client on whose behalf a node submits a publish or a management command. */
 export interface CommandActor {
   /**
    * The revision of the access rules under which the node authorized the command. The state machine

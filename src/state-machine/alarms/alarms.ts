@@ -1,6 +1,6 @@
 /**
  * Holds the alarm rules and the state of each watched topic. Rules are evaluated as each message is applied,
- * so all nodes raise and clear the same alarms at the same log entry. Added in cluster version 8.
+ * so all nodes raise and clear the same alarms at the same log entry.
  */
 
 import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.js";

@@ -1,4 +1,4 @@
-/** Defines the commands that manage alarm rules. Added in cluster version 8. */
+/** Defines the commands that manage alarm rules. */
 
 /**
  * The settings of an alarm rule. Conditions are stored as source text, which src/base/fields/syntax.ts
@@ -42,10 +42,7 @@ export interface AlarmReading {
   readonly verdict: (typeof ALARM_VERDICTS)[number];
   /** The text of the evaluated payload field, or "" if there is none. */
   readonly value: string;
-  /**
-   * When the reading was taken, in milliseconds since 1970, if it was sent with a delay. Added in cluster
-   * version 10.
-   */
+  /** When the reading was taken, in milliseconds since 1970, if it was sent with a delay. */
   readonly takenMs?: number;
 }
 

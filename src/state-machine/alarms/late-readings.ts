@@ -1,4 +1,4 @@
-/** Keeps late readings from raising or clearing an alarm. Added in cluster version 9. */
+/** Keeps late readings from raising or clearing an alarm. */
 import { ReadingOrder, type ReadingTimes } from "../../../common/reading-order.js";
 import type { Watch } from "./alarm-rule.js";
 import type { AlarmStorage } from "./alarm-storage.js";
@@ -20,7 +20,7 @@ export const UNCONFIRMED_MS = 360_000;
 
 /**
  * The age below which a late reading can still raise an alarm. Sensors that share a topic have clocks that
- * differ by seconds, so all readings of the slower one may be late. Added in cluster version 11.
+ * differ by seconds, so all readings of the slower one may be late.
  */
 const RECENT_MS = 60_000;
 

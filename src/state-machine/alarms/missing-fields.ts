@@ -1,6 +1,6 @@
 /**
  * Detects a field that has gone missing while its device keeps reporting, as happens when a probe fails.
- * Added in cluster version 9. The constants affect replicated state, so changing one requires a new version.
+ * The constants affect replicated state, so changing one requires a new version.
  */
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmStorage } from "./alarm-storage.js";

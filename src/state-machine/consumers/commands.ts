@@ -1,4 +1,4 @@
-/** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
+/** Defines the commands that manage consumers and their jobs. */
 
 import type { Letter } from "../dead-letters/letter-format.js";
 import type { OutgoingMessage } from "../message.js";
@@ -10,7 +10,7 @@ export interface ConsumerSettings {
   readonly user: string;
   /**
    * The users and groups that may pull this consumer's jobs, besides administrators and the consumer's own
-   * `user`. Added in cluster version 7. Before version 12, a consumer without this list lets the readers of all
+   * `user`. Before version 12, a consumer without this list lets the readers of all
    * its topic filters pull. From then on, a consumer without workers is given an empty list.
    */
   readonly workers?: readonly string[];
@@ -28,13 +28,12 @@ export interface ConsumerSettings {
   /**
    * Whether an operator set `maxAttempts` or `backoffMs` explicitly. If so, every HTTP 500 from the push
    * endpoint counts towards the message's `maxAttempts`. Otherwise a 500 may be treated as an outage of the
-   * endpoint, which does not count. Added in cluster version 7.
+   * endpoint, which does not count.
    */
   readonly hasOwnRetries?: true;
   /**
    * How long to keep retrying when the consumer's push endpoint rejects every message. After this long
-   * without a success, one message that has failed repeatedly becomes a dead letter. Added in cluster version
-   * 7.
+   * without a success, one message that has failed repeatedly becomes a dead letter.
    */
   readonly giveUpMs?: number;
   /**
@@ -99,11 +98,9 @@ export interface PullCommand extends OfConsumer {
  * - "release" returns a job that the node did not deliver.
  * - "skip" drops a job that must not be delivered.
  * - "lost" drops a job whose message retention has removed.
- * - "failed" lets the state machine decide whether the message or the endpoint is at fault. Added in cluster
- *   version 7.
- * - "unconfirmed" is "done" for a message that a bridge sent at QoS 0. Added in cluster version 11.
- * - "unsent" is "skip" for a message that a bridge or webhook has not sent under this lease. Added in cluster
- *   version 11.
+ * - "failed" lets the state machine decide whether the message or the endpoint is at fault.
+ * - "unconfirmed" is "done" for a message that a bridge sent at QoS 0.
+ * - "unsent" is "skip" for a message that a bridge or webhook has not sent under this lease.
  */
 export const ACK_OUTCOMES = [
   "done",
@@ -172,7 +169,7 @@ export interface FillCommand extends OfConsumer {
   /**
    * The version of the consumer's job queue (its `nextNumber`) when the leader read this command's messages
    * from disk. The command is rejected if the queue has changed since, because the consumer may now need
-   * messages that the leader skipped. Added in cluster version 7.
+   * messages that the leader skipped.
    */
   readonly asOf?: number;
 }
@@ -191,7 +188,7 @@ export interface LaneFill {
 
 /**
  * Adds jobs for topics that a consumer had stopped reading because their job queues were full. The leader
- * submits this command when those queues are nearly empty again. Added in cluster version 7.
+ * submits this command when those queues are nearly empty again.
  */
 export interface FillLanesCommand extends OfConsumer {
   readonly kind: "fill-lanes";
@@ -218,7 +215,7 @@ export interface LetterSource extends JobSource {
 /**
  * Retries ("redrive") or discards a job at an operator's request. A redrive retries an unfinished job
  * immediately, and turns a dead letter back into a job. The command fails with `job_not_found` if the job is
- * finished or the dead letter was already handled. Added in cluster version 7.
+ * finished or the dead letter was already handled.
  */
 export interface SteerJobCommand extends OfConsumer {
   readonly kind: "steer-job";
@@ -252,7 +249,7 @@ export interface ReceiveCommand extends OfConsumer {
   readonly message: OutgoingMessage;
   /**
    * Set if the message is this broker's report of the bridge's connection state, and so does not come from
-   * the remote broker. Added in cluster version 10.
+   * the remote broker.
    */
   readonly isStateReport?: true;
 }

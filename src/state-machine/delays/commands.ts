@@ -3,7 +3,7 @@ import type { PublishCommand } from "../topics/commands.js";
 
 /**
  * Publishes messages at a later time. It replaces the pending delayed publishes with the same topic and key
- * that its sender controls (see owners.ts). Added in cluster version 6.
+ * that its sender controls (see owners.ts).
  */
 export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
@@ -27,10 +27,7 @@ export interface DelayCommand extends Omit<PublishCommand, "kind"> {
    * delay ends, and a permission's topic filter may contain `%c`, which stands for this id.
    */
   readonly clientId: string;
-  /**
-   * The schedule on which the publish repeats. `delayMs` and `atMs` then give the first occurrence. Added in
-   * cluster version 7.
-   */
+  /** The schedule on which the publish repeats. `delayMs` and `atMs` then give the first occurrence. */
   readonly schedule?: Schedule;
 }
 
@@ -68,10 +65,7 @@ export interface Occurrence {
   readonly lastMs?: number;
 }
 
-/**
- * Publishes the due occurrences of schedules, and advances each schedule to its next time. Added in cluster
- * version 7.
- */
+/** Publishes the due occurrences of schedules, and advances each schedule to its next time. */
 export interface RecurCommand {
   readonly kind: "recur";
   /**
@@ -82,7 +76,7 @@ export interface RecurCommand {
   /**
    * If set, the command also publishes the one-time delayed messages that were due by this time. After an
    * outage, both those messages and repeating schedules are overdue. Publishing both kinds with one command
-   * keeps them in order of due time. Added in cluster version 8.
+   * keeps them in order of due time.
    */
   readonly delaysThroughMs?: number;
 }
@@ -94,10 +88,7 @@ export interface RecurCommand {
  */
 export const DELAY_CORRECTION_MS_MAX = 100;
 
-/**
- * Cancels the pending delayed publishes with a topic and key that its sender controls (see owners.ts). Added in
- * cluster version 6.
- */
+/** Cancels the pending delayed publishes with a topic and key that its sender controls (see owners.ts). */
 export interface CancelDelayCommand {
   readonly kind: "cancel-delay";
   readonly topic: string;

@@ -190,7 +190,7 @@ export class RepeatingPublish extends PendingPublish {
   hasOccurred: boolean;
   /**
    * The wall-clock time of the schedule's last run, kept so that the run is not repeated if the clock is set
-   * back. It is unused for a schedule such as "every 10 s", which keeps running. Added in cluster version 9.
+   * back. It is unused for a schedule such as "every 10 s", which keeps running.
    */
   lastDateMs: number;
   /** Whether the schedule's record is already queued for the next checkpoint. */

@@ -1,7 +1,4 @@
-/**
- * Defines the commands for presence: retained messages that last as long as a connection. Added in cluster
- * version 6.
- */
+/** Defines the commands for presence: retained messages that last as long as a connection. */
 
 /**
  * Marks a client connection as online in a presence topic. Such a topic has a retained "online" message for
@@ -28,7 +25,7 @@ export interface ReleasePresenceCommand {
 }
 
 /**
- * Like `release-presence`, but without a grace period, for a revoked token. Added in cluster version 11. A
+ * Like `release-presence`, but without a grace period, for a revoked token. A
  * connection that began before that version needs it, because the state machine does not know its token.
  */
 export interface EndPresenceCommand {

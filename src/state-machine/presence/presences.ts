@@ -1,6 +1,6 @@
 /**
  * Tracks presence topics, which show whether a client is online. A connection names its presence topic, and
- * that topic has a retained "online" message while any such connection is open. Added in cluster version 6.
+ * that topic has a retained "online" message while any such connection is open.
  * The state is saved in these key-value records:
  *
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)... [token token...]

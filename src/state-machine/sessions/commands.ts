@@ -67,19 +67,16 @@ export interface OpenSessionCommand {
   /** How long the session outlives its connection, from 0 (not at all) to `SESSION_NEVER_EXPIRES`. */
   readonly expirySeconds: number;
   readonly will: Will | null;
-  /**
-   * The client's authenticated identity, which is absent if access control is off. Added in cluster version
-   * 4.
-   */
+  /** The client's authenticated identity, which is absent if access control is off. */
   readonly identity?: Identity;
   /**
    * If set, no topic under `$clients/` is created for this client's connect and disconnect events. The node
-   * sets it when it has no capacity for another topic. Added in cluster version 6.
+   * sets it when it has no capacity for another topic.
    */
   readonly withoutTopic?: true;
   /**
    * When the CONNECT packet reached its node, on the cluster's replicated clock. A CONNECT that is committed
-   * late cannot take the client id over from a connection that arrived after it. Added in cluster version 7.
+   * late cannot take the client id over from a connection that arrived after it.
    */
   readonly arrivedMs?: number;
   /**
@@ -91,7 +88,7 @@ export interface OpenSessionCommand {
   readonly seenMs?: number;
   /**
    * Set if the client id is still connected to a node that the submitting node cannot reach. `$clients/` then
-   * reports the end of that connection as `node_down`, not as a takeover. Added in cluster version 10.
+   * reports the end of that connection as `node_down`, not as a takeover.
    */
   readonly isOwnerUnreachable?: true;
 }
@@ -130,13 +127,10 @@ export interface CloseSessionCommand extends OfSession {
   readonly sentThrough: number;
   /**
    * The disconnect reason for the client's event under `$clients/`. It is set only while those events are
-   * enabled. Added in cluster version 6.
+   * enabled.
    */
   readonly reason?: string;
-  /**
-   * The reason that the client itself gave, if any. Like `reason`, it is set only for `$clients/`. Added in
-   * cluster version 10.
-   */
+  /** The reason that the client itself gave, if any. Like `reason`, it is set only for `$clients/`. */
   readonly clientReason?: ClientReason;
 }
 
@@ -157,12 +151,9 @@ export interface DisplaceSessionCommand {
 export interface SubscribeCommand extends OfSession {
   readonly kind: "subscribe";
   readonly subscriptions: readonly SubscriptionOptions[];
-  /**
-   * The stream position after which stored messages are first replayed to each new, non-shared subscription.
-   * Added in cluster version 7.
-   */
+  /** The stream position after which stored messages are first replayed to each new, non-shared subscription. */
   readonly historyAfter?: number;
-  /** Whether the subscriptions ask for the publishers of messages. Added in cluster version 10. */
+  /** Whether the subscriptions ask for the publishers of messages. */
   readonly withPublisher?: boolean;
 }
 
@@ -226,24 +217,23 @@ export interface SessionProgress extends OfSession {
   readonly done: readonly number[];
   /**
    * The messages that were sent to the client and are not fully acknowledged, with their packet identifiers.
-   * It is a complete list for the subscriptions that this report covers, and replaces the previous one. Added
-   * in cluster version 3.
+   * It is a complete list for the subscriptions that this report covers, and replaces the previous one.
    */
   readonly inflight?: InflightTable;
   /**
    * The new limit on unacknowledged QoS 1 and 2 messages that a shared subscription may assign to this
-   * session. Added in cluster version 6.
+   * session.
    */
   readonly window?: number;
   /**
    * The stream positions of the shared subscription messages that the session has begun to send to its
    * client. If this field is present, the session keeps those, and returns its unsent messages so that other
-   * subscribers can get them. Added in cluster version 6.
+   * subscribers can get them.
    */
   readonly begun?: readonly number[];
   /**
    * The QoS 1 and 2 messages that were dropped instead of acknowledged. A drop must be reported no later than
-   * the progress that passes it. Added in cluster version 10.
+   * the progress that passes it.
    */
   readonly drops?: readonly Drop[];
   /**
@@ -316,7 +306,7 @@ export interface NodeDownCommand {
 /**
  * Registers an edge node, which serves clients but is not a Raft member, unless it is already registered. The
  * node gets a unique number that distinguishes this run from its earlier ones. A `node-down` command
- * unregisters it. Added in cluster version 6.
+ * unregisters it.
  */
 export interface AdmitEdgeCommand {
   readonly kind: "admit-edge";

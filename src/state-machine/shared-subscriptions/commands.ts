@@ -14,7 +14,7 @@ export interface ShareSettings {
   readonly levels: number;
 }
 
-/** Changes a share name's settings. The order "none" removes them. Added in cluster version 11. */
+/** Changes a share name's settings. The order "none" removes them. */
 export interface SetShareCommand extends ShareSettings {
   readonly kind: "set-share";
 }

@@ -1,5 +1,5 @@
 /**
- * Decides which subscriber of an ordered shared subscription gets each message. Added in cluster version 11.
+ * Decides which subscriber of an ordered shared subscription gets each message.
  *
  * 1. Each key belongs to one connected subscriber. That depends only on the key and on their client ids, so a
  *    subscriber that joins or leaves takes or frees only its own share of the keys.

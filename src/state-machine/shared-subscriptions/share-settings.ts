@@ -1,5 +1,5 @@
 /**
- * Holds the settings of share names, and saves each as a record. Added in cluster version 11.
+ * Holds the settings of share names, and saves each as a record.
  *
  *     b/<name>   name order levels
  */

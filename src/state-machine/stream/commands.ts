@@ -20,7 +20,7 @@ export interface GenesisCommand {
   readonly renews?: string;
   /**
    * The position of the newest message in the restored backup. Later messages get event ids with a new random
-   * suffix, so that they differ from ids issued before the restore. Added in cluster version 7.
+   * suffix, so that they differ from ids issued before the restore.
    *
    * The stream's current position would not do, because overdue delayed messages may be published before this
    * command is applied.
@@ -28,7 +28,7 @@ export interface GenesisCommand {
   readonly through?: number;
   /**
    * Replaces the current suffix, whatever it is, after a crash that may have lost unsynced messages. Webhooks
-   * and bridges are not paused, as they are for a copy of the data. Added in cluster version 9.
+   * and bridges are not paused, as they are for a copy of the data.
    */
   readonly afterCrash?: true;
 }
@@ -52,7 +52,7 @@ export interface AdoptClusterVersionCommand {
 
 /**
  * Records that the wall clocks of a majority of Raft members were changed. From this log entry on, wall-clock
- * time is the cluster's replicated clock plus `offsetMs`. Added in cluster version 8.
+ * time is the cluster's replicated clock plus `offsetMs`.
  */
 export interface CorrectDatesCommand {
   readonly kind: "correct-dates";
@@ -62,7 +62,7 @@ export interface CorrectDatesCommand {
 /**
  * Reports an outage that went unnoticed at startup, because the nodes' wall clocks had stopped too. Expiries
  * and delays that were running during the outage are shortened by its length. It takes effect once per
- * outage. Added in cluster version 9.
+ * outage.
  */
 export interface CountDowntimeCommand {
   readonly kind: "count-downtime";

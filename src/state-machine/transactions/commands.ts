@@ -1,7 +1,4 @@
-/**
- * Defines the transaction command, which also implements conditional publishes and JSON merge patches. Added
- * in cluster version 7.
- */
+/** Defines the transaction command, which also implements conditional publishes and JSON merge patches. */
 import type { DelayCommand } from "../delays/commands.js";
 import type { PublishCommand } from "../topics/commands.js";
 
