@@ -103,10 +103,7 @@ export class CatchUps {
   }
 }
 
-/**
- * Parses the catch-up progress that a leader reported. Returns `undefined` if it is malformed or absent;
- * older releases do not send it.
- */
+/** Parses the catch-up progress that a leader reported. Returns `undefined` if it is malformed or absent. */
 export function parseCatchUp(value: unknown): MemberCatchUp | undefined {
   const { by, bytesLeft, bytesTotal, secondsLeft } = objectFields(value);
   if ((by !== "log" && by !== "snapshot") || !isCount(bytesLeft) || !isCount(bytesTotal)) return undefined;

@@ -247,7 +247,7 @@ export class DiskPressure {
   }
 
   /**
-   * The memory limit and usage that each peer last reported. Peers on older releases do not report them.
+   * The memory limit and usage that each peer last reported.
    *
    * A peer that is down stays listed, because the replicated state must still fit in its memory when it
    * returns. Its memory for client connections (`clientBytes`) is set to 0.
@@ -473,8 +473,8 @@ export class DiskPressure {
   }
 
   /**
-   * Returns the reachable voters whose disks are not full. A voter that has not reported its disk usage, such
-   * as one on an older release, is included.
+   * Returns the reachable voters whose disks are not full. A voter that has not reported its disk usage
+   * yet is included.
    */
   #votersWithFreeSpace(): NodeId[] {
     return this.#liveVoters().filter((voter) => (this.diskOf(voter)?.state ?? "ok") === "ok");

@@ -234,7 +234,7 @@ export class StalledLeader {
     const padding = " ".repeat(PROBE_BYTES);
     return this.#options.calls.call(peer, METHODS.probe, { padding }, { timeoutMs, isBulk: true }).then(
       () => true,
-      // An older release responds with an error, which still shows that the request has arrived.
+      // Only a timeout counts against the peer. Other errors, such as too many pending calls, can be this node's.
       ({ code }: { readonly code: string }) => code !== "call_timeout",
     );
   }

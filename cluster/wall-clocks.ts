@@ -31,7 +31,6 @@ interface ClockReading {
    */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;
-  readonly isOlder: boolean;
 }
 
 export class WallClocks {
@@ -97,15 +96,13 @@ export class WallClocks {
       term: this.#core.followedTerm,
       runningMs: boundsOf(logTimesMs, asked.length)?.latestMs ?? null,
       isAlone: asked.every((voter) => voter === this.#id),
-      hasOlderVoter: responses.some(({ isOlder }) => isOlder),
     };
   }
 
   async #ask(voter: NodeId, onLeaderTime: (time: LeaderTime) => void): Promise<ClockReading | null> {
     const own = this.#own;
     const askedMs = own.monotonicMs();
-    if (voter === this.#id)
-      return { offsetMs: own.nowMs() - askedMs, logOffsetMs: null, ageMs: 0, isOlder: false };
+    if (voter === this.#id) return { offsetMs: own.nowMs() - askedMs, logOffsetMs: null, ageMs: 0 };
     const term = this.#core.followedTerm;
     const response = await this.#calls
       .call(voter, METHOD, {}, { timeoutMs: this.#timeoutMs })
@@ -121,7 +118,7 @@ export class WallClocks {
       onLeaderTime({ timeMs, lagMs, term, ageMs, ...(typeof offsetMs === "number" && { offsetMs }) });
     if (!isCount(wallMs)) return null;
     const logOffsetMs = isCount(timeMs) ? timeMs - atMs : null;
-    return { offsetMs: wallMs - atMs, logOffsetMs, ageMs, isOlder: timeMs === undefined };
+    return { offsetMs: wallMs - atMs, logOffsetMs, ageMs };
   }
 }
 

@@ -65,9 +65,4 @@ export interface ClockPoll extends TimeBounds {
   readonly runningMs: number | null;
   /** Whether the node that asked for the voters' clocks is itself the only Raft voter. */
   readonly isAlone: boolean;
-  /**
-   * Whether any voter that responded runs an older release, which reports only its wall clock and not its
-   * reading of the cluster's replicated clock.
-   */
-  readonly hasOlderVoter: boolean;
 }

@@ -51,7 +51,7 @@ export const MQTT_ERRORS = {
   bad_authentication_method: {
     reasons: ["BadAuthenticationMethod"],
     manual:
-      "CONNECT names an authentication method other than `token` (clause 4.12), or the cluster version is below 12. Connect without one.",
+      "CONNECT names an authentication method other than `token` (clause 4.12), or names `token` during a rolling upgrade. Connect without one.",
   },
   connect_timeout: {
     reasons: ["MaximumConnectTime", "UnspecifiedError"],

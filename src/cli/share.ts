@@ -192,8 +192,7 @@ function removalText(name: string, left: Group | null): string {
   return `${name} still has ${counted(left.connected + left.offline, "worker")}, and ends with the last one; stop them, and remove their sessions with jangada sessions rm`;
 }
 
-function dropsText(drops: Wire.ShareDrops | null): string {
-  if (drops === null) return "drops not counted until the cluster is upgraded";
+function dropsText(drops: Wire.ShareDrops): string {
   const causes = dropCauseTexts(drops);
   return `${drops.total} dropped${causes.length > 0 ? ` (${causes.join(", ")})` : ""}`;
 }

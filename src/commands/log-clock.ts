@@ -55,11 +55,11 @@ export interface LogClockOptions {
  */
 export interface ClockReport extends LogTime, TimeBounds {
   /**
-   * The earliest moment at which this clock report can have been created, on the receiving node's monotonic
-   * clock. The receiver subtracts it from the current time to learn how long the report may have been in
-   * transit. Release 1.0.0 does not send it.
+   * The earliest moment at which this clock report can have been created, on the monotonic clock. The feed
+   * converts it to the edge's monotonic clock, so that the edge can tell how long the report may have been in
+   * transit.
    */
-  readonly notBeforeMs?: number;
+  readonly notBeforeMs: number;
 }
 
 /**
@@ -351,7 +351,7 @@ export class LogClock implements Clock {
 
   report(): ClockReport | null {
     const time = this.logTime();
-    return time && { ...time, ...this.#dates() };
+    return time && { ...time, ...this.#dates(), notBeforeMs: this.monotonicMs() };
   }
 
   /**
@@ -359,8 +359,7 @@ export class LogClock implements Clock {
    * copy a member's state without taking part in Raft.
    */
   follow(report: ClockReport): void {
-    const { notBeforeMs } = report;
-    const ageMs = notBeforeMs === undefined ? SLACK_MS : Math.max(0, this.monotonicMs() - notBeforeMs);
+    const ageMs = Math.max(0, this.monotonicMs() - report.notBeforeMs);
     this.heard({ ...report, ageMs, term: 0 });
     this.#wallOffsets = shifted(report, this.#timeMs - report.timeMs - this.#monotonicMs);
   }

@@ -106,7 +106,7 @@ export class EmptyNode {
     const { config, tag } = this.#ports;
     if (!isSameOrReplacementId(to, config.nodeId)) return;
     this.#dialedAtPoll = this.#poll;
-    // Release 1.0.0 sends no `toTag`, and neither do the founders of a new cluster.
+    // The founders of a new cluster do not know each other's tags yet.
     if (toTag === "") return;
     if (toTag !== tag) this.#isWiped = true;
     else if (isReplacementId(to, config.nodeId)) {
@@ -194,16 +194,15 @@ export class EmptyNode {
       return (
         `the leader to replace node ${config.nodeId}, which has lost its data.${others} ` +
         "If you still have this node's original directory, start it on that one, and never on an older copy. " +
-        "Otherwise a majority of the voters must be running with their data, and the leader must be newer than 1.0.0 and reach this node at its old peer address. " +
+        "Otherwise a majority of the voters must be running with their data, and the leader must reach this node at its old peer address. " +
         "If the majority is lost for good, see jangada recover in docs/storage/backup.md" +
         (this.#isWiped ? `. To start a new cluster instead, stop all nodes and delete ${marker.path}` : "")
       );
     }
     if (config.joinUrl !== null)
-      return `the member at ${new URL(config.joinUrl).origin} to let this node join, or a leader newer than 1.0.0 to replace it`;
+      return `the member at ${new URL(config.joinUrl).origin} to let this node join, or a leader to replace it`;
     const missing = this.#founders.filter(({ id }) => !this.#confirmsNew(id));
-    if (missing.length === 0)
-      return "members of an earlier cluster, whose leader would replace this node if it is newer than 1.0.0";
+    if (missing.length === 0) return "members of an earlier cluster, whose leader would replace this node";
     const names = missing.map(({ id, peer }) => `node ${id} at ${peer} (${this.#statusOf(id)})`);
     return `${names.join(", ")}: a node with an empty data directory needs all nodes of --initial-cluster to confirm that it is new, or a leader to replace it`;
   }

@@ -224,9 +224,7 @@ function createOverview(
     ],
     sharedIdProblems: () => sharedIds.problems(),
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
-    // Releases before 1.2 know only the query for the whole report.
-    reportAt: async (node, purpose) =>
-      (purpose === "scrape" ? await scrapes.at(node, undefined) : null) ?? reports.at(node, undefined),
+    reportAt: (node, purpose) => (purpose === "scrape" ? scrapes : reports).at(node, undefined),
   });
   return overview;
 }

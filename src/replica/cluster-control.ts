@@ -36,8 +36,8 @@ export interface JoinTicket {
   /** All members, the new one included; `peer` is `host:port`. */
   readonly members: readonly { readonly id: string; readonly peer: string; readonly role: string }[];
   /**
-   * The retention settings of the member that handled the join request. Releases up to 1.0.0 do not send
-   * them.
+   * The retention settings of the member that handled the join request. A member that replaces itself
+   * fetches them later, and a ticket that a release up to 1.0.0 has stored has none.
    */
   readonly retention?: SharedRetentionSettings | undefined;
 }

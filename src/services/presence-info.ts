@@ -61,7 +61,7 @@ export function holdId(serial: number, info: string | null): number {
   return digestOf(info) * SERIALS + (serial % SERIALS);
 }
 
-/** Returns 0 if there is no `info`. The ids that releases up to 1.2.0 assign have that digest too. */
+/** Returns 0 if there is no `info`. */
 function digestOf(info: string | null): number {
   return info === null ? 0 : 1 + (createHash("sha256").update(info).digest().readUInt32BE() % (DIGESTS - 1));
 }

@@ -1,7 +1,7 @@
 /** Bridge settings in which everything but the URL has its default value. */
 import {
   type BridgeSettings,
-  VERSION_7_DEFAULTS,
+  OPTIONAL_DEFAULTS,
 } from "../../src/services/consumers/bridge/bridge-settings.js";
 
 export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
@@ -23,7 +23,7 @@ export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettin
     alpn: "",
     protocol: "auto",
     keepAliveSeconds: 30,
-    ...VERSION_7_DEFAULTS,
+    ...OPTIONAL_DEFAULTS,
     ...more,
   };
 }

@@ -34,7 +34,7 @@ export interface User {
 
 /**
  * The permissions that a grant can give. Their order is part of the stored format. "publisher" lets a client
- * see who published the messages that it may read (since cluster version 10).
+ * see who published the messages that it may read.
  */
 export const PERMISSIONS = ["read", "write", "publisher"] as const;
 
@@ -161,7 +161,7 @@ export type AccessChange =
  *
  * - "open": the node did not require authentication.
  * - "local": the client presented the secret from the data directory.
- * - "service": a login service accepted the client (since cluster version 7).
+ * - "service": a login service accepted the client.
  */
 export const AUTHENTICATION_METHODS = [
   "open",

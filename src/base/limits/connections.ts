@@ -91,7 +91,7 @@ export const mqttLimits = {
    */
   subscriptionsPerSessionMax: 100_000,
   /**
-   * Two older, lower limits per MQTT session, which apply only until the cluster is upgraded from cluster
+   * Two lower limits per MQTT session, which apply only when a member replays log entries of cluster
    * version 1. `subscriptionsPerConnectionMax` limits the session's subscriptions, and `unreleasedMax` its
    * QoS 2 publishes that await PUBREL.
    */

@@ -252,10 +252,6 @@ assertInvariant(
   "a batch or a transaction must fit into what may wait for commit",
 );
 assertInvariant(limits.inflightMax < limits.unsettledMax, "a window must fit into what may be unsettled");
-assertInvariant(
-  limits.publishesInFlightMax < limits.unreleasedMax,
-  "a client that stays within the window of its publishes can release them all",
-);
 assertInvariant(limits.unsettledMax < 65_535 / 2, "packet identifiers are 16 bits (MQTT 3.1.1, 2.3.1)");
 assertInvariant(
   limits.publishesInFlightMax <= limits.receiveMax,

@@ -155,8 +155,8 @@ export const stateLimits = {
   delayDaysMax: 3_660,
 
   /**
-   * The limits on the number and total size of retained messages, which every node holds in memory. A cluster
-   * that still runs at cluster version 1 uses the lower `retainedMessagesAtFirstMax` and
+   * The limits on the number and total size of retained messages, which every node holds in memory. Log
+   * entries of cluster version 1 are replayed with the lower `retainedMessagesAtFirstMax` and
    * `retainedBytesAtFirstMax` instead.
    */
   retainedMessagesMax: 1_000_000,

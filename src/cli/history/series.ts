@@ -49,7 +49,7 @@ const options = {
   },
   closed: {
     kind: oneOf(["start", "end"] as const),
-    help: "has no effect: a counter's reading at midnight always completes the day before, for which nodes up to 1.3.0 need end",
+    help: "has no effect: a counter's reading at midnight always completes the day before",
   },
   meter: {
     kind: oneOf(METERS),

@@ -9,7 +9,7 @@ import {
   type BridgeSettings,
   type Mapping,
   notificationTopicOf,
-  VERSION_7_DEFAULTS,
+  OPTIONAL_DEFAULTS,
 } from "../../services/consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.js";
 import { MASK } from "../webhook/destination.js";
@@ -19,10 +19,10 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
 /**
- * The defaults of the settings that were added in cluster version 7. `NO_RATE` means "no rate limit", for
- * both MQTT bridges and webhooks. `LATER_FIELDS` holds the settings that only bridges have.
+ * `NO_RATE` means "no rate limit", for both MQTT bridges and webhooks. `OPTIONAL_FIELDS` holds the defaults of the
+ * optional settings that only bridges have.
  */
-const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
+const { maxRate: NO_RATE, ...OPTIONAL_FIELDS } = OPTIONAL_DEFAULTS;
 
 /**
  * The default values of the settings that only MQTT bridges have. The remote broker's URL is absent, because
@@ -44,7 +44,7 @@ const UNSET: Fields = {
   alpn: "",
   protocol: "auto",
   keepAliveSeconds: 30,
-  ...LATER_FIELDS,
+  ...OPTIONAL_FIELDS,
 };
 
 /**

@@ -354,8 +354,8 @@ function connackOf(
   if (connect.level !== LEVEL_5) return response;
   const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
-  // Confirm in CONNACK that this node supports compare-and-swap on retained messages. The client needs to
-  // know, because an older release silently ignores the conditions of a publish.
+  // Confirm in CONNACK that this node supports compare-and-swap on retained messages. A program that follows the
+  // manual of 1.3.0 checks this before it relies on the conditions of a publish.
   if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);
   return {
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),

@@ -496,7 +496,7 @@ export class MqttPublisher implements PublishWindowOwner {
     if (type === 0) return this.#drop(message, fault);
     if (type !== PacketType.Pubcomp && !isUnanswerable(fault.code)) {
       if (this.#isCommitted(message)) return RECEIVED;
-      if (!this.#shouldResend(type, fault.code)) return this.#drop(message, fault);
+      if (!this.#shouldResend(fault.code)) return this.#drop(message, fault);
     }
     if (isRecoverable(fault.code)) this.#ending ??= fault;
     else this.#client.fail(fault.code, fault.detail);
@@ -543,14 +543,9 @@ export class MqttPublisher implements PublishWindowOwner {
   /**
    * Returns whether to leave a failed publish unacknowledged, so that the client resends it after
    * reconnecting. This is done for temporary errors, since a client does not resend after an error code.
-   *
-   * An MQTT 5 client with too many unfinished QoS 2 publishes gets the error code anyway. Resending would
-   * only hit that limit again.
    */
-  #shouldResend(type: AckType, code: MqttRefusalCode): boolean {
-    if (this.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
-    const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
-    return isTransient(code) && !isFull;
+  #shouldResend(code: MqttRefusalCode): boolean {
+    return isTransient(code) || (this.level === LEVEL_3_1_1 && isRecoverable(code));
   }
 
   /**

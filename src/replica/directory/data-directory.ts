@@ -315,7 +315,7 @@ async function claim(
     known.place !== "" &&
     isOtherFile(known.place, fileIdOf(await stat(path, { bigint: true }), traits), traits);
   const isMarked = known.hasRun && existsSync(marker);
-  // An older release does not update the record, and may have moved the directory since it was written.
+  // A release before 1.3.0 may have run here last. It left the record outdated, so that it would show a copy.
   if (!known.hasFileIds) await fileIds.discard();
   const isCopy = known.isCopy || isReplaced || isMarked || (await fileIds.showsCopy());
   const tag = known.tag || newTag();
@@ -345,7 +345,7 @@ async function saveIdentity(path: string, identity: NodeIdentity, traits: FileSy
   try {
     const file = await open(aside, "w", 0o600);
     try {
-      // Releases up to 1.2 take any difference in the id for a copy, so they get only one that cannot change.
+      // A changed id marks the directory as a copy, so record only one that cannot change by itself.
       const isStable = traits.hasBirthTimes && traits.keepsInodes;
       const place = isStable ? fileIdOf(await file.stat({ bigint: true }), traits) : "";
       await file.writeFile(encodeIdentity({ ...identity, place }));

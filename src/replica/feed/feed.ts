@@ -114,10 +114,9 @@ export class Feed {
   #stateIndex: number | null = null;
   /**
    * How far the edge server's monotonic clock is ahead of this node's, estimated from the timestamps in its
-   * messages. The true value may be higher, because a timestamp is already old when it arrives. It is `null`
-   * if the edge server sends no timestamps.
+   * messages. The true value may be higher, because a timestamp is already old when it arrives.
    */
-  #edgeClockOffsetMs: number | null = null;
+  #edgeClockOffsetMs = 0;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
   #isCatchingUp = false;
@@ -185,18 +184,19 @@ export class Feed {
 
   tellStatus(): void {
     if (!this.#isWelcomed) return;
-    const offsetMs = this.#edgeClockOffsetMs;
-    const bound = offsetMs !== null && { notBeforeMs: this.#source.clock.monotonicMs() + offsetMs };
     const status = this.#source.status();
-    const stamped = status.clock ? { ...status, clock: { ...status.clock, ...bound } } : status;
-    this.link.tell({ kind: "status", status: stamped });
+    const clock = status.clock && {
+      ...status.clock,
+      notBeforeMs: status.clock.notBeforeMs + this.#edgeClockOffsetMs,
+    };
+    this.link.tell({ kind: "status", status: { ...status, clock } });
   }
 
   readonly #giveUp = (error: unknown): void =>
     this.link.close(`the member could not feed it: ${asError(error).message}`);
 
   #noticed(notice: Notice): void {
-    if ((notice.kind === "hello" || notice.kind === "beat") && typeof notice.sentMs === "number")
+    if (notice.kind === "hello" || notice.kind === "beat")
       this.#edgeClockOffsetMs = notice.sentMs - this.#source.clock.monotonicMs();
     if (!isWellFormed(notice)) this.link.close("it sent a malformed frame");
     else if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);

@@ -139,6 +139,7 @@ export function isWellFormed(notice: Notice): boolean {
     counts.push(notice.feedVersion, notice.behaviour, notice.term);
   }
   return (
+    Number.isFinite(notice.sentMs) &&
     texts.every((text) => typeof text === "string") &&
     counts.every((count) => Number.isSafeInteger(count) && count >= 0)
   );
@@ -146,7 +147,7 @@ export function isWellFormed(notice: Notice): boolean {
 
 /**
  * The topics whose stored messages an edge server requests from a Raft member, given as topic ids or as topic
- * filters. `except` comes from deny rules, so it is sent only from cluster version 11.
+ * filters. `except` comes from deny rules.
  */
 export type SentTopics =
   | { readonly ids: readonly number[] }
@@ -194,7 +195,7 @@ export function decodeFloors(content: Buffer): Float64Array {
   return Float64Array.from({ length: content.byteLength / 8 }, (_, at) => content.readDoubleLE(8 * at));
 }
 
-/** Marks a message's publisher in a page. Messages have one from cluster version 10. */
+/** Marks a message's publisher in a page. */
 const PUBLISHER_FOLLOWS = 0;
 
 export function encodeFeedPage(messages: readonly StoredMessage[]): Uint8Array {

@@ -42,9 +42,8 @@ export class DueMessageGate {
   }
 
   /**
-   * Returns the log entry payload for the leader to append. From cluster version 8 on, the payload is flagged
-   * if disk space is short. The flag tells the state machine not to publish delayed, will or other timed
-   * messages with this entry.
+   * Returns the log entry payload for the leader to append. The payload is flagged if disk space is short. The
+   * flag tells the state machine not to publish delayed, will or other timed messages with this entry.
    */
   marked(payload: Uint8Array): Uint8Array {
     const { appliedIndex } = this.#options.machine();

@@ -48,8 +48,7 @@ const response = z.object({ isEmpty: z.array(z.boolean()) });
 /**
  * Returns a function with which the leader asks all members whether some topics are empty, and registers this
  * member's handler for that RPC. The function resolves with the topics that are empty everywhere. If a member
- * is down or runs release 1.0.0 or older, it resolves only with topics whose limit is near, or with `null` if no
- * limit is.
+ * does not respond, it resolves only with topics whose limit is near, or with `null` if no limit is.
  */
 export function createEmptyTopicsCheck(
   options: EmptyTopicsOptions,

@@ -136,7 +136,6 @@ export class Timekeeper {
     const stepMs = Math.round(clock.polled(agreed));
     if (isReadyLeader()) this.#askAtMs = clock.monotonicMs() + ASK_MS;
     this.#correcting ??= this.#correct(agreed);
-    if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog(agreed.term);
     this.#wake();
     if (stepMs <= LOGGED_STEP_MS_MIN) return;
     logger.info(
@@ -168,25 +167,6 @@ export class Timekeeper {
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);
     });
-  }
-
-  /**
-   * Learns the cluster's current time from the Raft log, when the leader runs an older release that cannot be
-   * asked for it.
-   *
-   * This node submits two `tick` commands in a row. If the first has an outdated timestamp, the leader reacts
-   * by appending an entry with the correct time. Waiting for the second ensures that this node has applied
-   * that entry.
-   */
-  async #learnFromLog(term: number): Promise<void> {
-    const { clock, submit } = this.#options;
-    if (this.#isTicking) return;
-    const ticks = (): Promise<boolean> =>
-      new Promise((resolve) => submit({ kind: "tick" }, ({ kind }) => resolve(kind === "done")));
-    this.#isTicking = true;
-    if ((await ticks()) && (await ticks()) && !clock.isSet)
-      clock.heard({ timeMs: clock.nowMs(), lagMs: 0, ageMs: 0, term });
-    this.#isTicking = false;
   }
 
   #tick(): void {

@@ -1,7 +1,7 @@
 /**
  * Carries queries (`NodeQuery`) between members directly over their Raft connections, so that maintenance does
  * not depend on the monitoring that reaches edges too. The question and the response are the parameters of the
- * call, which is how all releases send these queries.
+ * call, which is how release 1.3.0 sends these queries too.
  */
 import type { RaftNode } from "../../../cluster/node.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";

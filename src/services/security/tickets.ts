@@ -112,7 +112,7 @@ export class Tickets {
     }
     const [{ groupsAsOf, ...fields }, scope]: [SignedIdentity, TicketScope] = JSON.parse(parts.json);
     const signedIdentity = { ...ANONYMOUS_IDENTITY, ...fields };
-    // A ticket from an older release does not say whether it left out any of the groups of its credentials.
+    // A ticket from before 1.3.0, which stays valid after an upgrade, does not say whether it left out any groups.
     const isComplete = groupsAsOf === null || signedIdentity.by === "password" || signedIdentity.user === "";
     const identity = isComplete
       ? signedIdentity

@@ -10,8 +10,8 @@ export interface ConsumerSettings {
   readonly user: string;
   /**
    * The users and groups that may pull this consumer's jobs, besides administrators and the consumer's own
-   * `user`. Before version 12, a consumer without this list lets the readers of all
-   * its topic filters pull. From then on, a consumer without workers is given an empty list.
+   * `user`. Before version 12, a consumer without this list lets the readers of all its topic filters pull. From
+   * then on, a consumer without workers is given an empty list.
    */
   readonly workers?: readonly string[];
   /**
@@ -233,7 +233,7 @@ export interface BuryCommand extends OfConsumer {
   readonly job: number;
   /**
    * The content of the dead letter, or `null` if the original message is no longer stored. `publisher` is that
-   * of the original message, if it has one (since cluster version 10).
+   * of the original message, if it has one.
    */
   readonly letter: Letter | null;
 }

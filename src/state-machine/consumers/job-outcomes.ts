@@ -1,8 +1,7 @@
 /**
  * Handles the acknowledgements, failures and timeouts of a consumer's jobs.
  *
- * When a push is acknowledged as "failed" (since cluster version 7), either the message or the endpoint is at
- * fault:
+ * When a push is acknowledged as "failed", either the message or the endpoint is at fault:
  *
  * - If the endpoint has accepted another job since this job last failed, the message is at fault. The failure
  *   uses up one of the job's attempts.

@@ -25,8 +25,8 @@ export interface ReleasePresenceCommand {
 }
 
 /**
- * Like `release-presence`, but without a grace period, for a revoked token. A
- * connection that began before that version needs it, because the state machine does not know its token.
+ * Like `release-presence`, but without a grace period, for a revoked token. A connection that began before cluster
+ * version 11 needs it, because the state machine does not know its token.
  */
 export interface EndPresenceCommand {
   readonly kind: "end-presence";

@@ -2,7 +2,7 @@
  * Remembers the persistent sessions that ended most recently, as they were at that moment. A trace uses them
  * to explain what became of their backlog, and of the messages published until the client came back.
  *
- * Added in cluster version 10. A session is kept in its encoded form, which is compact and rarely needed:
+ * A session is kept in its encoded form, which is compact and rarely needed:
  *
  *     x/<number>   clientId reason endedAt endedAtMs hasSuccessor [succeededAt] content
  *     content      version number session progress

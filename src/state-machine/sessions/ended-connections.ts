@@ -10,7 +10,7 @@
  * connection's last publish. The client's next connection can wait for that, so that the second case does not arise
  * (protocols/mqtt/handover.ts).
  *
- * Added in cluster version 7. The state record is the first of these, or from cluster version 12 the second:
+ * The state record is the first of these, or from cluster version 12 the second:
  *
  *     l/<session>/<epoch>   session epoch clientId dueMs willTopic [publisher]
  *     l/<session>/<epoch>   session epoch clientId dueMs willTopic node incarnation hasPublisher [publisher]

@@ -1,6 +1,6 @@
 /**
  * Counts the messages that one shared subscription has dropped, by cause. Its `history` cannot tell that, because it
- * merges old entries and omits QoS 0. Added in cluster version 11, and stored as one number for each cause.
+ * merges old entries and omits QoS 0. The counts are stored as one number for each cause.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

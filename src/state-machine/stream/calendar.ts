@@ -3,7 +3,7 @@
  * entries. The replicated clock never jumps while the cluster runs, so that durations keep their length.
  * Correcting the wall clock changes only the offset between the two, from that log entry on.
  *
- * Added in cluster version 8. The history is saved under the key `y`. For each period between outages or
+ * The history is saved under the key `y`. For each period between outages or
  * corrections, it has the start time, the downtime just before, and the offset:
  *
  *     y   count (fromMs idleMs offset)...

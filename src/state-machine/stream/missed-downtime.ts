@@ -6,7 +6,7 @@
  * So the clock stays as it is, and only the timers from before the outage are shortened. Stored messages are
  * not rewritten; their expiry is shortened when they are read.
  *
- * Added in cluster version 9. One key-value record lists the start and length of each outage:
+ * One key-value record lists the start and length of each outage:
  *
  *     downtime   count (stoppedMs lengthMs)...
  */

@@ -3,7 +3,7 @@
  * exist, this tells whether the topic once had messages or never had any. Recently removed topics are kept by
  * name in `PastTopics` instead.
  *
- * Added in cluster version 7. Each bucket of the hash table is saved as one record. For each topic, oldest
+ * Each bucket of the hash table is saved as one record. For each topic, oldest
  * first, it has a 4-byte hash of the name and the 6-byte stream position of the last message:
  *
  *     f/<bucket>   (hash position)...

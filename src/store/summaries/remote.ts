@@ -6,8 +6,8 @@
  *     series-summary  Returns the parts of a summary file that overlap a range of positions.
  *     series-scan     Extracts readings, as `SeriesStore.scan` does.
  *
- * All three only save time. If one fails, because the member has an older release or the connection is lost,
- * the edge fetches the messages instead.
+ * All three only save time. If one fails, because the member has another version of summaries or the connection is
+ * lost, the edge fetches the messages instead.
  */
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -16,22 +16,31 @@ const PAGES = [
 ];
 
 const NUMBERS = ["0.1.0", ...RELEASES.keys()].join("|").replaceAll(".", "\\.");
-const MENTION = new RegExp(
-  [
-    "cluster version",
-    "\\b(old|older|earlier) (release|build|node|client)s?\\b",
-    "\\b(release|build|node|member)s? (before|after|of|up to) [01]\\.\\d",
-    "\\b(releases?|runs?) [01]\\.\\d",
-    // A number inside a file name, an image's tag or another project's URL is no mention.
-    `(?<![\\w./:@\`_-])(${NUMBERS})(?!\\.?\\d)`,
-  ].join("|"),
-  "gi",
-);
+const OLD_RELEASE = [
+  "cluster version (is )?(below |above )?\\d",
+  "\\b(old|older|earlier) (release|build|node|client)s?\\b",
+  "\\b(release|build|node|member)s? (before|after|of|up to) [01]\\.\\d",
+  "\\b(releases?|runs?) [01]\\.\\d",
+  // A number inside a file name, an image's tag or another project's URL is no mention.
+  `(?<![\\w./:@\`_-])(${NUMBERS})(?!\\.?\\d)`,
+].join("|");
 
-/** Returns the mentions in the hand-written parts of a page, which may span a line break. */
+const GENERATED = /<!-- generated:.*?<!-- end -->/gs;
+/** The entries of the setting with which an operator pins a version, as a flag and as an option of the library. */
+const PINNING = /^### `--max-cluster-version .*\n\n.*|^- `maxClusterVersion\?.*/gm;
+
+/**
+ * Returns the mentions in a page, which may span a line break. A generated part may name the cluster version
+ * without a number, because fields and metrics report it.
+ */
 function mentionsIn(markdown: string): readonly string[] {
-  const written = markdown.replace(/<!-- generated:.*?<!-- end -->/gs, "");
-  return written.replace(/\s+/g, " ").match(MENTION) ?? [];
+  const find = (text: string, pattern: string): string[] =>
+    text.replace(/\s+/g, " ").match(new RegExp(pattern, "gi")) ?? [];
+  const generated = (markdown.match(GENERATED) ?? []).join("\n").replace(PINNING, "");
+  return [
+    ...find(markdown.replace(GENERATED, ""), `cluster version|${OLD_RELEASE}`),
+    ...find(generated, OLD_RELEASE),
+  ];
 }
 
 describe("old releases and cluster versions", () => {
@@ -48,6 +57,14 @@ describe("old releases and cluster versions", () => {
     "Older releases omit it.",
   ])("are recognised in %j", (text) => {
     expect(mentionsIn(text)).not.toEqual([]);
+  });
+
+  it.each([
+    "Omitted by release 1.3.0.",
+    "It is absent before cluster version 12.",
+    "The cluster version is below 12.",
+  ])("are recognised in the generated text %j", (text) => {
+    expect(mentionsIn(`<!-- generated: by a test -->\n${text}\n<!-- end -->`)).not.toEqual([]);
   });
 });
 

@@ -66,18 +66,7 @@ test("if one voter does not respond to a clock poll, the agreed time range spans
   expect(agreed).toMatchObject({
     earliestMs: 1_000_000 + ticker.monotonicMs(),
     latestMs: 1_000_010 + ticker.monotonicMs(),
-    hasOlderVoter: false,
   });
-});
-
-test("a clock poll recognizes a voter of an older release by its response", async () => {
-  peers.join("2").handle("wall-clock", async () => ({ params: { wallMs: 1_000_000 } }));
-  expect(
-    await outcomeOf(
-      ticker,
-      leader.poll(() => expect.fail()),
-    ),
-  ).toMatchObject({ hasOlderVoter: true });
 });
 
 test("a clock poll returns null when no other voter responds", async () => {

@@ -10,7 +10,7 @@ const START_MS = 1_780_000_000_000;
 const HOUR_MS = 3_600_000;
 
 function pollOf(earliestMs: number, more: Partial<ClockPoll> = {}): ClockPoll {
-  const usual = { ageMs: 0, term: 1, runningMs: null, isAlone: false, hasOlderVoter: false };
+  const usual = { ageMs: 0, term: 1, runningMs: null, isAlone: false };
   return { earliestMs, latestMs: earliestMs, ...usual, ...more };
 }
 
@@ -174,7 +174,13 @@ describe("the clock that keeps log time", () => {
       isReadyLeader = false;
       suspend(8 * HOUR_MS);
       if (how === "an entry") log.timeMs = own.nowMs();
-      else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...pollOf(own.nowMs()) });
+      else
+        clock.follow({
+          timeMs: own.nowMs(),
+          lagMs: 0,
+          notBeforeMs: own.monotonicMs(),
+          ...pollOf(own.nowMs()),
+        });
       clock.nowMs();
       own.advance(2_000);
       expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
@@ -206,7 +212,7 @@ describe("the clock that keeps log time", () => {
     });
 
     it("unaffected by a member's report that was delayed in transit", () => {
-      const report = { ...clock.report()!, notBeforeMs: own.monotonicMs() };
+      const report = clock.report()!;
       own.advance(50_000);
       clock.follow(report);
       expect(clock.calendarMs()).toBe(START_MS + 50_000);

@@ -44,6 +44,7 @@ function member(behaviour = OLDEST_SERVING_VERSION, value = new Uint8Array(1)) {
   const { machine } = driver;
   const clock = new ManualClock();
   const proposed: Uint8Array[] = [];
+  const status = { ...STATUS };
   const feeds = new Feeds({
     tagRenewal: { isPending: false, isAheadOf: () => false },
     nodeId: "1",
@@ -77,7 +78,7 @@ function member(behaviour = OLDEST_SERVING_VERSION, value = new Uint8Array(1)) {
     propose: (payload) => proposed.push(payload) > 0,
     submit: unused,
     barrier: async () => undefined,
-    status: () => STATUS,
+    status: () => status,
     refuses: () => "nothing",
     spareBytes: () => 1e9,
     clock,
@@ -94,7 +95,7 @@ function member(behaviour = OLDEST_SERVING_VERSION, value = new Uint8Array(1)) {
     await edge.tell({ ...HELLO, ...changes });
     return edge;
   };
-  return { feeds, clock, proposed, connect, greeted };
+  return { feeds, clock, status, proposed, connect, greeted };
 }
 
 describe("an edge's opening handshake with a member", () => {
@@ -133,6 +134,7 @@ describe("an edge's opening handshake with a member", () => {
     { index: -1 },
     { behaviour: undefined },
     { streamTag: null },
+    { sentMs: undefined },
     { facts: undefined },
     { facts: { ...FACTS, clients: "many" } },
   ])("with the invalid field %o closes the link", async (changes) => {
@@ -140,6 +142,14 @@ describe("an edge's opening handshake with a member", () => {
     const edge = await greeted(changes);
     expect(edge).toMatchObject({ isClosed: true, frames: [] });
     expect(feeds.list()).toEqual([]);
+  });
+
+  it("converts the time of the member's clock report to the edge's monotonic clock", async () => {
+    const { clock, status, greeted } = member();
+    clock.advance(300);
+    status.clock = { timeMs: 1, lagMs: 0, earliestMs: 1, latestMs: 1, notBeforeMs: clock.monotonicMs() };
+    const edge = await greeted({ sentMs: 70_000 });
+    expect(edge.notices).toMatchObject([{ status: { clock: { notBeforeMs: 70_000 } } }]);
   });
 
   it("closes the same edge's earlier link", async () => {
@@ -224,10 +234,10 @@ describe("an edge that is behind", () => {
   it("gets a longer silence timeout only while it loads a large state", async () => {
     const { clock, greeted } = member(OLDEST_SERVING_VERSION, new Uint8Array(10 * 1024 ** 2));
     const edge = await greeted(NEW);
-    await edge.tell({ kind: "beat", index: 0, facts: FACTS });
+    await edge.tell({ kind: "beat", index: 0, facts: FACTS, sentMs: 0 });
     clock.advance(19 * LIMITS.beatMs);
     expect(edge.isClosed).toBe(false);
-    await edge.tell({ kind: "beat", index: 1, facts: FACTS });
+    await edge.tell({ kind: "beat", index: 1, facts: FACTS, sentMs: 0 });
     clock.advance(11 * LIMITS.beatMs);
     expect(edge.isClosed).toBe(true);
   });

@@ -82,7 +82,7 @@ test.each<[string, Partial<ServeConfig>, Handshake[], string]>([
   ["the member is running elsewhere", FOUNDERS, [running("2", "member_exists")], "member_exists"],
   ["an operator has removed it", FOUNDERS, [running("2", "member_removed")], "member_removed"],
   [
-    "1.0.0 refuses its first id and dials its second",
+    "a member refuses its first id and dials its second without a tag",
     FOUNDERS,
     [running("2", "member_removed"), dial("1001", "")],
     "waits",

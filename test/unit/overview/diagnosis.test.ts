@@ -24,7 +24,7 @@ test.each<[string, number, Faults, string]>([
   ["three healthy members have no problem", 3, {}, "tolerates 1"],
   ["a single node has no problem", 1, {}, "tolerates 0"],
   ["two members have no problem", 2, {}, "tolerates 0"],
-  ["a member of an older release counts as healthy", 3, { views: { 2: null } }, "tolerates 1"],
+  ["a live member without a view counts as healthy", 3, { views: { 2: null } }, "tolerates 1"],
   [
     "one of three down puts the quorum at risk",
     3,

@@ -14,8 +14,6 @@ let appliedMs: number;
 let isReadyLeader: boolean;
 let majorityMs: () => number | null;
 let voterMs: number | null;
-let hasOlderVoter: boolean;
-let olderLeaderMs: number;
 let spreadMs: number;
 let asked: number;
 let brought: { readonly kind: Command["kind"]; readonly atMs: number }[];
@@ -28,8 +26,6 @@ beforeEach(() => {
   isReadyLeader = true;
   majorityMs = () => own.nowMs();
   voterMs = null;
-  hasOlderVoter = false;
-  olderLeaderMs = 0;
   spreadMs = 0;
   asked = 0;
   brought = [];
@@ -47,7 +43,7 @@ beforeEach(() => {
       // These tests have no calendar that a correction could change.
       if (kind === "correct-dates") return done({ kind: "failed", code: "overloaded" });
 
-      appliedMs = Math.max(clock.nowMs(), brought.length > 0 ? olderLeaderMs : 0);
+      appliedMs = clock.nowMs();
       brought.push({ kind, atMs: appliedMs });
       done({ kind: "done" });
     },
@@ -66,7 +62,6 @@ beforeEach(() => {
             term: 0,
             runningMs: null,
             isAlone: false,
-            hasOlderVoter,
           };
     },
     logger: silentLogger,
@@ -137,15 +132,6 @@ it("a starting follower waits for the leader's time instead of using its own wal
   await pass(1);
   await started;
   expect(clock.nowMs()).toBeCloseTo(voterMs + own.monotonicMs(), -4);
-});
-
-it("a follower whose peers run older releases adopts the log's time, even if that is behind the wall clocks", async () => {
-  isReadyLeader = false;
-  hasOlderVoter = true;
-  own.jump(HOUR_MS);
-  olderLeaderMs = START_MS + 42_000;
-  await keeper.start(() => true);
-  expect(clock.nowMs()).toBe(START_MS + 42_000);
 });
 
 it("a stopped member neither polls clocks nor proposes clock ticks", async () => {

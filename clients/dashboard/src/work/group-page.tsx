@@ -140,9 +140,9 @@ function Progress({ group }: { readonly group: Group }): VNode {
         <Fact name="In flight" value={formatNumber(inFlight)} />
         <Fact name="Failing" value={formatNumber(failing)} />
         <Fact name="Dead letters" value={formatNumber(dead)} />
-        {drops !== null && <Fact name="Dropped" value={formatNumber(drops.total)} />}
+        <Fact name="Dropped" value={formatNumber(drops.total)} />
       </dl>
-      {drops !== null && drops.total > 0 && (
+      {drops.total > 0 && (
         <p class="consumer-error">
           <small>Why messages were dropped</small>
           {dropCauseTexts(drops).join(", ")}

@@ -38,10 +38,7 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
    * last, such as `"1h"`.
    */
   readonly hold?: string | undefined;
-  /**
-   * Has no effect. A counter's reading at midnight always completes the day before, for which nodes up to
-   * 1.3.0 need `"end"`.
-   */
+  /** Has no effect. A counter's reading at midnight always completes the day before. */
   readonly closed?: "start" | "end" | undefined;
   /**
    * With `kind: "counter"`, what a fall means. A `"rising"` meter has lost counts, a `"resetting"` one has

@@ -99,7 +99,7 @@ const watchSchema = z
     text: z
       .string()
       .optional()
-      .describe("Describes a raised alarm as it is now. It is absent before cluster version 12."),
+      .describe("Describes a raised alarm as it is now. It is absent during a rolling upgrade."),
     unreadable: z
       .boolean()
       .describe("Whether the topic's last message had no value that the rule can compare."),

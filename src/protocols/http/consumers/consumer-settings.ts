@@ -394,7 +394,7 @@ function destinationOf(before: string, given: Given): { destination: string; sec
 
 /**
  * Throws `upgrade_pending` if the request uses a consumer setting that not all cluster members support yet. A
- * member on an older release would silently ignore that setting.
+ * member of release 1.3.0 would silently ignore that setting.
  */
 export function assertSettingsSupported(clusterVersion: number, given: Given): void {
   if (given.whenFull !== undefined && clusterVersion < FULL_BACKLOGS_SINCE)

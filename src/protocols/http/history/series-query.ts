@@ -77,9 +77,7 @@ export const seriesQuery = {
   closed: z
     .enum(["start", "end"])
     .optional()
-    .describe(
-      "Has no effect. A counter's reading at midnight always completes the day before, for which nodes up to 1.3.0 need `end`.",
-    ),
+    .describe("Has no effect. A counter's reading at midnight always completes the day before."),
   meter: z
     .enum(METERS)
     .optional()

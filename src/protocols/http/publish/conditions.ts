@@ -82,8 +82,8 @@ export function conditionalWrite(
  * succeed without locking anything.
  *
  * Throws `invalid_request` if the condition is that no retained message exists, since only a lock can then be
- * meant. Any other condition gives a warning, because older JavaScript clients send an expiry even when they
- * mean to delete the message.
+ * meant. Any other condition gives a warning, because a client may send an expiry even when it
+ * means to delete the message.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {

@@ -65,7 +65,7 @@ const waitingSchema = z
       .string()
       .nullable()
       .describe(
-        "The publisher's user name, or empty if it was unauthenticated. Below cluster version 12, null if it is another user and the client may not read $SYS/#.",
+        "The publisher's user name, or empty if it was unauthenticated. During a rolling upgrade, null if it is another user and the client may not read $SYS/#.",
       ),
   })
   .meta({ id: "DelayedMessage" });

@@ -124,7 +124,7 @@ export const retentionRoutes: readonly Route[] = [
                 ),
             })
             .describe("The node's limits for topics without a rule."),
-          history: historySchema.optional().describe("Omitted by a member that still runs release 1.3.0."),
+          history: historySchema.optional().describe("It can be absent during a rolling upgrade."),
         })
         .meta({ id: "RetentionRules" }),
     },

@@ -443,7 +443,7 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       onRequest: assertPermissions === undefined ? [] : [async ({ raw }) => assertPermissions(raw, context)],
       handler(request, reply) {
         // Reject unsupported parameters, headers and bodies here, even if the request will be forwarded to a
-        // cluster member. That member may run an older release, which would silently ignore them.
+        // cluster member. Only the declared ones should reach it, whichever release it runs.
         assertNoUndeclaredInput(request.raw, route, request.body);
         if (ignoresIdempotencyKey(request.raw, route))
           context.warnings.to(reply.raw)("this route ignores Idempotency-Key: a repeat is carried out again");

@@ -143,8 +143,8 @@ export class Sender {
     const { level, session } = this.#options;
     // A message that matches several subscriptions can be sent as one PUBLISH for each. Older releases sent
     // only one if the subscriptions had the same Subscription Identifier. Do the same for a retransmission
-    // (`again`), since such a release may have sent the original. An extra PUBLISH could take a packet
-    // identifier that is still in use for another message.
+    // (`again`), since a stored session may have got the original from such a release. An extra PUBLISH could
+    // take a packet identifier that is still in use for another message.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;
@@ -172,7 +172,7 @@ export class Sender {
 
   /**
    * Whether the in-flight table lists every QoS 2 message with an expiry that an earlier connection has sent. A node
-   * of an older release does not record the retained ones.
+   * of release 1.3.0 does not record the retained ones.
    */
   get #recordsExpiring(): boolean {
     const { clusterVersion } = this.#options.context.broker.state;

@@ -113,8 +113,8 @@ export class SharedSource {
 
   /**
    * Updates the client's shared subscriptions after SUBSCRIBE or UNSUBSCRIBE. If the client left one, that
-   * subscription's unsent QoS 0 messages are dropped. From cluster version 6 on, its other unsent messages
-   * are handed back to the cluster for another subscriber.
+   * subscription's unsent QoS 0 messages are dropped. Its other unsent messages are handed back to the
+   * cluster for another subscriber.
    *
    * `edits` names the subscriptions that may have changed, or is `null` if any may have.
    */
@@ -302,10 +302,9 @@ export class SharedSource {
   }
 
   /**
-   * Called when the client has left a shared subscription. From cluster version 6 on, asks the cluster to
-   * reassign the unsent QoS 1 and 2 messages to other subscribers. Messages that remain assigned to this
-   * client are still sent, such as those that an earlier connection may have begun to deliver
-   * (MQTT-3.10.4-3).
+   * Called when the client has left a shared subscription. Asks the cluster to reassign the unsent QoS 1 and 2
+   * messages to other subscribers. Messages that remain assigned to this client are still sent, such as those
+   * that an earlier connection may have begun to deliver (MQTT-3.10.4-3).
    */
   #leave(share: SharedSubscriptionState): void {
     this.#keep(share, share.waiting.filter(isTracked));

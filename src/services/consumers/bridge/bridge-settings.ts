@@ -23,8 +23,8 @@ export const PROTOCOLS = ["auto", "5.0", "3.1.1"] as const;
 
 export const NOTIFICATIONS = ["off", "local", "both"] as const;
 
-/** The bridge settings that were introduced in cluster version 7. */
-export interface Version7Settings {
+/** The bridge settings that are stored only if they differ from their defaults. */
+export interface OptionalSettings {
   /** If true, neither broker queues messages for the other while the bridge is disconnected. */
   readonly cleanSession: boolean;
   readonly outgoingRetain: boolean;
@@ -40,11 +40,8 @@ export interface Version7Settings {
   readonly maxRate: number;
 }
 
-/**
- * The defaults of the settings introduced in cluster version 7. Defaults are not stored, so a bridge that
- * uses none of these settings is serialized exactly as in older releases.
- */
-export const VERSION_7_DEFAULTS: Version7Settings = {
+/** These defaults are not stored, so changing one would change existing bridges. */
+export const OPTIONAL_DEFAULTS: OptionalSettings = {
   cleanSession: false,
   outgoingRetain: true,
   notifications: "off",
@@ -54,7 +51,7 @@ export const VERSION_7_DEFAULTS: Version7Settings = {
 };
 
 /** All settings of an MQTT bridge. String fields that are not set are "". */
-export interface BridgeSettings extends Version7Settings {
+export interface BridgeSettings extends OptionalSettings {
   /** The URL of the remote broker, without credentials. */
   readonly url: string;
   /** Alternative addresses of the same remote broker, which are tried in turn. */
@@ -85,7 +82,7 @@ export interface BridgeSettings extends Version7Settings {
 }
 
 export function readBridge(destination: string): BridgeSettings {
-  return { ...VERSION_7_DEFAULTS, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
+  return { ...OPTIONAL_DEFAULTS, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
 }
 
 /** Returns the topic on which the bridge publishes its connection state. Both brokers use the same topic. */
@@ -100,7 +97,7 @@ export function notificationTopicOf({ notificationTopic, clientId }: BridgeSetti
 export function writeBridge(settings: BridgeSettings): string {
   const mappings = settings.mappings.map(inOrder);
   const set = Object.entries(settings).filter(
-    ([name, value]) => VERSION_7_DEFAULTS[name as keyof Version7Settings] !== value,
+    ([name, value]) => OPTIONAL_DEFAULTS[name as keyof OptionalSettings] !== value,
   );
   return JSON.stringify({ bridge: inOrder({ ...Object.fromEntries(set), mappings }) });
 }

@@ -32,7 +32,7 @@ const clientRow = z.object({
     .number()
     .optional()
     .describe(
-      "The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by release 1.3.0.",
+      "The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. It can be absent during a rolling upgrade.",
     ),
 });
 
@@ -183,7 +183,9 @@ const overview = z.object({
   slowed: z
     .array(clientRow)
     .optional()
-    .describe("The publishers that send more than their share of a busy node. Omitted by release 1.3.0."),
+    .describe(
+      "The publishers that send more than their share of a busy node. It can be absent during a rolling upgrade.",
+    ),
   shares: z
     .array(z.object({ name: z.string(), ...lag.shape }))
     .describe("The shared subscriptions with the highest lag."),

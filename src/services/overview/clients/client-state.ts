@@ -34,11 +34,9 @@ interface Findings extends Pick<ClientReport, "connection" | "session" | "events
 function loopOf(events: readonly ExplainedEvent[], nowMs: number): ClientAdvice | null {
   const last = events.find(({ kind }) => kind === "disconnected");
   if (last === undefined || last.remedy === "" || nowMs - last.lastAt > LOOP.quietMs) return null;
-  // A node of an older release merges repeated disconnects into one event, so add up the counts.
   const count = events
     .filter(({ kind, reason }) => kind === "disconnected" && reason === last.reason)
-    .filter(({ lastAt }) => nowMs - lastAt <= LOOP.withinMs)
-    .reduce((sum, event) => sum + event.count, 0);
+    .filter(({ lastAt }) => nowMs - lastAt <= LOOP.withinMs).length;
   if (count < LOOP.count) return null;
   return {
     reason: `It has lost its connection at least ${count} times in the last ${formatSpan(LOOP.withinMs)}. ${last.reason}`,
