@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 621ed7bb01393a8a20c34d044b82bf93b3062899dab12f4b2886b59e44bb01bc
+ * Hash of the schemas and these types: 0c19e4e076cae0ba00cceb6335aae4d699b64115b48b04d1b47b7f8d5d6e408c
  */
 export interface components {
     schemas: {
@@ -442,7 +442,7 @@ export interface components {
                 /** Whether `bytes` is derived from the disk. Topics with a rule then do not count against it. */
                 readonly automatic?: boolean;
             };
-            /** Omitted by a member that still runs release 1.3.0. */
+            /** It can be absent during a rolling upgrade. */
             readonly history?: components["schemas"]["HistorySize"];
         };
         readonly ListedRetentionRule: {
@@ -636,7 +636,7 @@ export interface components {
             readonly since: number | null;
             /** The topic's current value, or what it has sent instead, such as `unavailable`. */
             readonly value: number | string | null;
-            /** Describes a raised alarm as it is now. It is absent before cluster version 12. */
+            /** Describes a raised alarm as it is now. It is absent during a rolling upgrade. */
             readonly text?: string;
             /** Whether the topic's last message had no value that the rule can compare. */
             readonly unreadable: boolean;
@@ -1010,7 +1010,7 @@ export interface components {
             readonly count: number;
             /** The total payload size in bytes. */
             readonly bytes: number;
-            /** The publisher's user name, or empty if it was unauthenticated. Below cluster version 12, null if it is another user and the client may not read $SYS/#. */
+            /** The publisher's user name, or empty if it was unauthenticated. During a rolling upgrade, null if it is another user and the client may not read $SYS/#. */
             readonly user: string | null;
         };
         readonly ClearedDelayed: {
@@ -1345,7 +1345,7 @@ export interface components {
             readonly publishers: readonly components["schemas"]["OverviewClient"][];
             readonly subscribers: readonly components["schemas"]["OverviewClient"][];
             readonly slow: readonly components["schemas"]["OverviewClient"][];
-            /** The publishers that send more than their share of a busy node. Omitted by release 1.3.0. */
+            /** The publishers that send more than their share of a busy node. It can be absent during a rolling upgrade. */
             readonly slowed?: readonly components["schemas"]["OverviewClient"][];
             /** The shared subscriptions with the highest lag. */
             readonly shares: readonly {
@@ -1446,7 +1446,7 @@ export interface components {
             readonly lagExact: boolean;
             /** The change in lag, in messages per second, or null if unknown. */
             readonly lagTrend: number | null;
-            /** The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by release 1.3.0. */
+            /** The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. It can be absent during a rolling upgrade. */
             readonly slowedRatio?: number;
         };
         readonly Status: {
