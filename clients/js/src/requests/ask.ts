@@ -24,6 +24,8 @@ export interface FailoverOptions {
   readonly isFinal?: (failure: JangadaError) => boolean;
   /** The user as whom the request is sent. Without it, each attempt gets a token from `credentials`. */
   readonly author?: Author;
+  /** An additional error code to treat as retryable for this request. */
+  readonly temporaryCode?: string;
 }
 
 export type AskWithFailover = (request: Request & FailoverOptions, timeoutMs?: number) => Promise<unknown>;
@@ -53,7 +55,7 @@ export function ask(
 export function withFailover<Result>(
   nodes: Nodes,
   attemptAt: (node: URL) => Promise<Result>,
-  { signal, pauseMsMax, isFinal }: FailoverOptions,
+  { signal, pauseMsMax, isFinal, temporaryCode }: FailoverOptions,
   timeoutMs: number,
 ): Promise<Result> {
   const endsAt = performance.now() + Number(timeoutMs);
@@ -65,7 +67,8 @@ export function withFailover<Result>(
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
     const wantedMs = namedDelayMs(failure, attempt, nodes) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);
-    if (!isRetryable(failure) || isFinal?.(failure) || performance.now() + ms >= endsAt) return undefined;
+    const isTemporary = failure.code === temporaryCode || isRetryable(failure);
+    if (!isTemporary || isFinal?.(failure) || performance.now() + ms >= endsAt) return undefined;
     nodes.leave(node);
     return ms;
   };
