@@ -13,6 +13,10 @@ import { builtFile } from "../../../load/lib/paths.js";
 import { builtCheckout, programOf } from "../../../load/lib/releases.js";
 import { delay, seededRandom, waitUntil } from "../../../load/lib/support.js";
 import { LoopbackTestbed, type Place } from "../../../load/lib/testbed.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
+import { writeGroup } from "../../../src/state-machine/shared-subscriptions/group-record.js";
+import type { SharedGroup } from "../../../src/state-machine/shared-subscriptions/shared-group.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
 import { testDirectory } from "../../support/cleanup.js";
 
@@ -290,16 +294,23 @@ it.each(["stop", "kill"] as const)(
   },
 );
 
-/** Returns the records of the groups, their members and their queues in a stopped node's state store. */
+/**
+ * Returns the records of the groups, their members and their queues in a stopped node's state store. A group's main
+ * record is encoded again, because 1.3.0 writes the same content in an older format while its counts are zero.
+ */
 async function groupRecordsOf({ place }: ClusterNode): Promise<string[]> {
   const store = new LmdbStateStore({ dir: join(place.dataDir, "groups", "0") });
   await store.open();
-  const records = Array.from(
-    store.load(),
-    ({ key, value }) => `${key} ${Buffer.from(value).toString("hex")}`,
-  );
+  const records = Array.from(store.load(), ({ key, value }) => ({ key, value: Buffer.from(value) }));
   await store.close();
-  return records.filter((record) => /^[gmq]\//.test(record));
+  const out = new RecordBatch();
+  for (const group of Machine.load(records).shares.byNumber.values()) writeGroup(out, group as SharedGroup);
+  const mains = new Map(
+    out.take().flatMap(({ key, value }) => (/^g\/[^/]+$/.test(key) ? [[key, value]] : [])),
+  );
+  return records
+    .filter(({ key }) => /^[gmq]\//.test(key))
+    .map(({ key, value }) => `${key} ${Buffer.from(mains.get(key) ?? value).toString("hex")}`);
 }
 
 it("old and new members keep equal groups through a rolling upgrade, a rollback and the switch to version 12", async () => {
