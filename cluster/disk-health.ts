@@ -83,6 +83,17 @@ export class DiskHealth {
     return this.#slowPeriod === null ? 0 : this.#slowPeriod.toMs - this.#slowPeriod.fromMs;
   }
 
+  /**
+   * The shorter duration of the last two writes if both were slow and recent, and otherwise 0. Unlike the median, it is
+   * known after one failed election, and a single stall does not change it.
+   */
+  get sustainedMs(): number {
+    const [before, last] = this.#slowWrites.slice(-2);
+    if (last === undefined || before?.sequence !== this.#writes - 2) return 0;
+    const isRecent = this.#ticker.monotonicMs() - last.atMs < SLOW.windowMs;
+    return isRecent ? Math.min(before.durationMs, last.durationMs) : 0;
+  }
+
   condition(): DiskCondition {
     const nowMs = this.#ticker.monotonicMs();
     const pendingMs = this.#pendingMs(nowMs);

@@ -15,6 +15,7 @@ import { CommitNotices } from "./commit-notices.js";
 import { CopyGuard } from "./copy-guard.js";
 import { DiskHealth } from "./disk-health.js";
 import { DiskPressure } from "./disk-pressure.js";
+import { ElectionTicks } from "./election-ticks.js";
 import { type CoreStatus, RaftCore } from "./engine/raft-core.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { Heartbeats } from "./heartbeats.js";
@@ -79,6 +80,7 @@ export class RaftNode {
   readonly #options: RaftNodeOptions;
   readonly #membership = new RaftMembership();
   readonly #core: RaftCore;
+  readonly #electionTicks: ElectionTicks;
   readonly #knownPeers = new KnownPeers(() => this.#membership.roster);
   readonly calls: Calls;
   readonly relayedCalls: RelayedCalls;
@@ -118,6 +120,7 @@ export class RaftNode {
     this.diskHealth = new DiskHealth(ticker, limits.tickMs, onWarning);
     const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
     const electionMs = limits.electionTicks * limits.tickMs;
+    this.#electionTicks = new ElectionTicks(electionMs);
     this.#reads = new Reads({ ...shared, electionMs, readIndex: (context) => this.#core.readIndex(context) });
     this.#changes = new MemberChanges({
       ...shared,
@@ -556,7 +559,7 @@ export class RaftNode {
   }
 
   #tick(ticks: number): void {
-    this.#core.tick();
+    if (this.#electionTicks.passes(this.diskHealth.sustainedMs)) this.#core.tick();
     this.diskPressure.tick();
     this.stalledLeader.tick();
     this.#keeper?.takeWhenDue(ticks);
