@@ -1,6 +1,7 @@
 /** Tests how log writes are classified as slow or hung. */
 import { beforeEach, expect, it } from "vitest";
 import { DiskHealth } from "../../../cluster/disk-health.js";
+import { ElectionTicks } from "../../../cluster/election-ticks.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;
@@ -76,4 +77,35 @@ it("the time for which a disk has been slow does not grow while the disk is idle
   expect([health.slowForMs, health.condition().typicalMs]).toEqual([10_000, 500]);
   write(5, 2);
   expect([health.slowForMs, health.condition().typicalMs]).toEqual([0, 2]);
+});
+
+/** Returns how many of 100 ticks reach Raft on a member whose election timeout is `electionMs`. */
+function raftTicks(electionMs = 1_000): number {
+  const ticks = new ElectionTicks(electionMs);
+  return Array.from({ length: 100 }, () => ticks.passes(health.sustainedMs)).filter(Boolean).length;
+}
+
+it.each([
+  ["fast writes", [5, 5], 100],
+  ["writes that take a fifth of the election timeout", [200, 200], 100],
+  ["a single stall", [5, 3_000], 100],
+  ["a fast write after slow ones", [2_000, 2_000, 5], 100],
+  ["stalls with a fast write between them", [2_000, 5, 2_000], 100],
+  ["two writes of 400 ms", [400, 400], 50],
+  ["a stall among slow writes", [800, 5_000], 25],
+])("Raft's ticks after %s", (_, durations, ticks) => {
+  for (const ms of durations) write(1, ms);
+  expect(raftTicks()).toBe(ticks);
+});
+
+it("slow writes extend the election timeout to at most ten seconds", () => {
+  write(2, 20_000);
+  expect(raftTicks(2_500)).toBe(25);
+});
+
+it("slow writes neither shorten a long election timeout, nor extend one half a minute later", () => {
+  write(2, 2_000);
+  expect(raftTicks(20_000)).toBe(100);
+  clock.advance(30_000);
+  expect(raftTicks()).toBe(100);
 });
