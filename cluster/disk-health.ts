@@ -84,14 +84,15 @@ export class DiskHealth {
   }
 
   /**
-   * The shorter duration of the last two writes if both were slow and recent, and otherwise 0. Unlike the median, it is
-   * known after one failed election, and a single stall does not change it.
+   * How long a write is known to take at present: the age of the pending write, or the shorter of the last two if both
+   * were slow and recent. Unlike the median, it follows a slowdown from its first write.
    */
-  get sustainedMs(): number {
+  get currentMs(): number {
+    const nowMs = this.#ticker.monotonicMs();
     const [before, last] = this.#slowWrites.slice(-2);
-    if (last === undefined || before?.sequence !== this.#writes - 2) return 0;
-    const isRecent = this.#ticker.monotonicMs() - last.atMs < SLOW.windowMs;
-    return isRecent ? Math.min(before.durationMs, last.durationMs) : 0;
+    const isSustained =
+      last !== undefined && before?.sequence === this.#writes - 2 && nowMs - last.atMs < SLOW.windowMs;
+    return Math.max(this.#pendingMs(nowMs), isSustained ? Math.min(before.durationMs, last.durationMs) : 0);
   }
 
   condition(): DiskCondition {

@@ -559,7 +559,7 @@ export class RaftNode {
   }
 
   #tick(ticks: number): void {
-    if (this.#electionTicks.passes(this.diskHealth.sustainedMs)) this.#core.tick();
+    if (this.#electionTicks.passes(this.diskHealth.currentMs)) this.#core.tick();
     this.diskPressure.tick();
     this.stalledLeader.tick();
     this.#keeper?.takeWhenDue(ticks);

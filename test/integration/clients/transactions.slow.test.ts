@@ -104,18 +104,17 @@ it("a schedule repeats and can be cancelled, and a cron schedule uses its time z
   expect(new Date(due).toISOString()).toContain("T21:30:00");
 });
 
-it("a subscription warns when retention has removed all messages, and keeps delivering", async () => {
+it("a subscription tells onGap when retention has removed all messages, and keeps delivering", async () => {
   const gap = { after: "0-a", resumedAt: "9-a", nothingLeft: true };
   const record = JSON.stringify({ id: "10-a", topic: "a", offset: 9, timestamp: 1, payload: "next run" });
   const { url } = await playNode(
     stream(`event: gap\ndata: ${JSON.stringify(gap)}\n\nid: 10-a\ndata: ${record}\n\n`),
   );
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
-  onTestFinished(() => warn.mockRestore());
-  const messages = new Jangada(url).subscribe("a");
+  const onGap = vi.fn();
+  const messages = new Jangada(url).subscribe("a", { onGap });
   expect((await messages.next()).value).toMatchObject({ id: "10-a" });
   await messages.return();
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining("retention has removed"));
+  expect(onGap).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ after: "0-a", resumedAt: "9-a" }));
 });
 
 it("repeating a patch after retention removed its result fails with an error that says the patch was already applied", async () => {

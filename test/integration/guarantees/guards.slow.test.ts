@@ -48,7 +48,7 @@ const LISTS = [
   ...["/topics", "/retained?topic=%23", "/delayed", "/consumers", "/sessions", "/shares"].map(
     (path) => `${path}${path.includes("?") ? "&" : "?"}limit=1000`,
   ),
-  ...["/retention", "/alarms", "/presence/clients", "/cluster"],
+  ...["/retention", "/schemas", "/alarms", "/presence/clients", "/cluster"],
   ...["/access", "/access/revocations", "/access/revoked-certificates"],
 ];
 /**

@@ -82,7 +82,7 @@ it("the time for which a disk has been slow does not grow while the disk is idle
 /** Returns how many of 100 ticks reach Raft on a member whose election timeout is `electionMs`. */
 function raftTicks(electionMs = 1_000): number {
   const ticks = new ElectionTicks(electionMs);
-  return Array.from({ length: 100 }, () => ticks.passes(health.sustainedMs)).filter(Boolean).length;
+  return Array.from({ length: 100 }, () => ticks.passes(health.currentMs)).filter(Boolean).length;
 }
 
 it.each([
@@ -96,6 +96,14 @@ it.each([
 ])("Raft's ticks after %s", (_, durations, ticks) => {
   for (const ms of durations) write(1, ms);
   expect(raftTicks()).toBe(ticks);
+});
+
+it("a pending write extends the election timeout until it completes", () => {
+  health.begin();
+  clock.advance(800);
+  expect(raftTicks()).toBe(25);
+  health.end();
+  expect(raftTicks()).toBe(100);
 });
 
 it("slow writes extend the election timeout to at most ten seconds", () => {
