@@ -61,7 +61,7 @@ function checkRecovery(call: Call, history: History, report: Report): void {
   ];
   if (troubleEndsMs.some((ms) => ms >= call.atMs)) return;
   const ahead = calls.filter((it) => it.id < call.id && isPendingAt(it, call.atMs));
-  // Each call ahead may need a request of its own, and another after a 401, a 413, a 409 or a 1.0.0 node's 400.
+  // Each call ahead may need a request of its own, and another after a 401, a 413 or a 409.
   const roundTripMs = program.latencyMs * (program.isCrossOrigin ? 4 : 2) + SLACK_MS;
   const dueMs = call.tokenAtMs + RETRY_MS_MAX + (2 * ahead.length + 4) * roundTripMs;
   if (call.settledAtMs <= dueMs) return;
