@@ -22,9 +22,9 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-async function read(options: HistoryOptions, from = client): Promise<string> {
+async function read(options: HistoryOptions): Promise<string> {
   let text = "";
-  for await (const message of from.history("room", options)) text += message.text();
+  for await (const message of client.history("room", options)) text += message.text();
   return text;
 }
 
