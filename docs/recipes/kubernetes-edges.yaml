@@ -79,7 +79,7 @@ spec:
           labelSelector: { matchLabels: { app: jangada-edge } }
       containers:
         - name: jangada
-          image: jangada:1.3.0
+          image: jangada:2.0.0
           env:
             - name: JANGADA_EDGE_OF
               value: http://jangada-0.jangada-nodes:8080,http://jangada-1.jangada-nodes:8080,http://jangada-2.jangada-nodes:8080

@@ -71,7 +71,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: jangada
-          image: jangada:1.3.0
+          image: jangada:2.0.0
           # jangada-0 is node 1. Its number stays with its disk: a pod that got another disk joins as the node that `jangada-numbers` says.
           # The command replaces the image's entry point, so it repeats that one's options for Node.
           command:
