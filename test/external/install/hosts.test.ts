@@ -161,7 +161,9 @@ it("a standalone Next.js build, copied out of its project, streams across restar
   const [elsewhere, DATA_DIR] = [emptyFolder(), emptyFolder()];
   cpSync(join(project, ".next", "standalone"), elsewhere, { recursive: true, verbatimSymlinks: true });
   await expectSafeStreams(elsewhere, "server.js", { DATA_DIR });
-  await expectWorking(`http://${JSON.parse(readFileSync(join(DATA_DIR, "admin.json"), "utf8")).http}`);
+  const { http, secret } = JSON.parse(readFileSync(join(DATA_DIR, "admin.json"), "utf8"));
+  expect((await fetch(`http://${http}/topics`)).status).toBe(401);
+  await expectWorking(`http://${http}`, { authorization: `Bearer ${secret}` });
 });
 
 it("the file tracer of Next.js's webpack builds finds the broker's worker scripts and native binary", async () => {

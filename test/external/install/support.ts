@@ -68,16 +68,18 @@ export async function serve(cwd: string, command: string): Promise<string> {
   return `http://${JSON.parse(ready).http}`;
 }
 
-export async function textAt(url: string | URL): Promise<string> {
-  const answer = await fetch(url);
+export async function textAt(url: string | URL, headers: Record<string, string> = {}): Promise<string> {
+  const answer = await fetch(url, { headers });
   expect(answer.status, String(url)).toBe(200);
   return await answer.text();
 }
 
 /** Checks that the node stores a message, and serves each web page and its assets. */
-export async function expectWorking(url: string): Promise<void> {
-  expect((await fetch(`${url}/topics/a/messages`, { method: "POST", body: "hello" })).status).toBe(201);
-  expect(await textAt(`${url}/topics/a/messages`)).toContain("hello");
+export async function expectWorking(url: string, headers: Record<string, string> = {}): Promise<void> {
+  expect((await fetch(`${url}/topics/a/messages`, { method: "POST", headers, body: "hello" })).status).toBe(
+    201,
+  );
+  expect(await textAt(`${url}/topics/a/messages`, headers)).toContain("hello");
   for (const page of ["/", "/chat", "/docs"]) {
     const assets = (await textAt(url + page)).match(/assets\/[^"]+/g) ?? [];
     expect(assets).not.toEqual([]);
