@@ -65,7 +65,9 @@ describe("the injected delays", () => {
     onTestFinished(() => void vi.unstubAllEnvs());
     const given = { has: () => false, number: (_: string, usual: number) => usual, numbers: () => [1] };
     const rows = await deployed.run({ rounds: 1, seconds: 1, old: undefined, keys: [], given });
-    expect(new Set(rows.map(proofOf))).toEqual(new Set(["the delays need a C compiler: put cc on the PATH"]));
+    expect(new Set(rows.map(proofOf))).toEqual(
+      new Set(["the delays need a C23 compiler: put cc on the PATH"]),
+    );
   });
 });
 
