@@ -54,7 +54,7 @@ else {
     [{ JANGADA_URL: "" }, "set JANGADA_URL"],
     [{ JANGADA_PASSWORD: "wrong" }, "the first publish failed"],
     [{ DURATION: "1m" }, "DURATION must be a whole number"],
-    [{ BYTES: "2200000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
+    [{ BYTES: "8500000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
   ])("a k6 run with %o fails, and says why", async (variables, words) => {
     const { code, said } = await k6(publish, variables);
     expect(said).toContain(words);
