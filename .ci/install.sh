@@ -53,10 +53,12 @@ image_node_major() {
 
 # Switches to the Dockerfile's major version of Node.
 use_image_node() {
-  local major
-  major=$(image_node_major)
-  [[ $(node --version 2> /dev/null) != "v$major".* ]] || return 0
-  conda_environment node "nodejs=$major" && export PATH="$tools/node/bin:$PATH"
+  [[ $(node --version 2> /dev/null) == "v$(image_node_major)".* ]] || use_conda_node
+}
+
+# Switches to conda-forge's build of that version. A .deb can bundle it, because it always comes with its licences.
+use_conda_node() {
+  conda_environment node "nodejs=$(image_node_major)" && export PATH="$tools/node/bin:$PATH"
 }
 
 # Switches to the oldest Node that the tests support. Vite needs 20.19, and this is conda-forge's first build of it.
