@@ -3,10 +3,8 @@
  * adjacent, and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since
  * the strings are shared.
  */
+import { compareStrings, SortedSet } from "../../common/sorted-set.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
-
-/** The maximum number of names in one sorted array, which bounds the cost of an insertion. */
-const RUN_MAX = 512;
 
 /**
  * The character that follows `/` in sort order. Appended to a prefix, it gives the first string after all
@@ -14,30 +12,9 @@ const RUN_MAX = 512;
  */
 const AFTER_SEPARATOR = "0";
 
-export class TopicOrder {
-  /**
-   * The topic names, sorted by UTF-16 code units and split into arrays. No array is empty unless it is the
-   * only one.
-   */
-  readonly #runs: string[][] = [[]];
-
-  /** Inserts a topic name, unless it is already present. */
-  add(name: string): void {
-    const at = this.#runOf(name);
-    const run = this.#runs[at] ?? [];
-    const place = firstFrom(run, name);
-    if (run[place] === name) return;
-    run.splice(place, 0, name);
-    if (run.length > RUN_MAX) this.#runs.splice(at + 1, 0, run.splice(RUN_MAX / 2));
-  }
-
-  remove(name: string): void {
-    const at = this.#runOf(name);
-    const run = this.#runs[at] ?? [];
-    const place = firstFrom(run, name);
-    if (run[place] !== name) return;
-    run.splice(place, 1);
-    if (run.length === 0 && this.#runs.length > 1) this.#runs.splice(at, 1);
+export class TopicOrder extends SortedSet<string> {
+  constructor() {
+    super(compareStrings);
   }
 
   /**
@@ -48,56 +25,21 @@ export class TopicOrder {
     const levels = filter.split("/");
     const found: string[] = [];
     let from: string | null = levels.slice(0, levels.findIndex(isWildcard)).join("/");
-    for (let looks = 0; from !== null; looks += 1) {
-      let at = this.#runOf(from);
-      let place = firstFrom(this.#runs[at] ?? [], from);
+    for (let looks = 0; from !== null;) {
+      const first: string = from;
       from = null;
-      for (;;) {
-        if (place === this.#runs[at]?.length) {
-          at += 1;
-          place = 0;
-        }
-        const name = this.#runs[at]?.[place];
-        if (name === undefined) return found;
+      for (const name of this.from((it) => it >= first)) {
         if (looks >= looksMax) return null;
+        looks += 1;
         if (!filterMatches(filter, name)) {
           from = nextCandidate(levels, name);
           break;
         }
         found.push(name);
-        looks += 1;
-        place += 1;
       }
     }
     return found;
   }
-
-  /**
-   * The sorted topic names are split across the arrays in `#runs`. Returns the index of the array in which
-   * `name` belongs: the last whose first element does not sort after `name`.
-   */
-  #runOf(name: string): number {
-    let low = 0;
-    let high = this.#runs.length;
-    while (high - low > 1) {
-      const middle = (low + high) >>> 1;
-      if ((this.#runs[middle]?.[0] ?? "") <= name) low = middle;
-      else high = middle;
-    }
-    return low;
-  }
-}
-
-/** Index of the first name that is not before `name`. */
-function firstFrom(run: readonly string[], name: string): number {
-  let low = 0;
-  let high = run.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((run[middle] ?? "") < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /**
