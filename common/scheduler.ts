@@ -148,6 +148,16 @@ export class Scheduler {
     }
   }
 
+  /** Does the same as `each`, but stops as soon as `visit` returns true. */
+  async until<Item>(items: Iterable<Item>, visit: (item: Item) => boolean, itemsPerCheck = 1): Promise<void> {
+    let count = 0;
+    for (const item of items) {
+      if (visit(item)) return;
+      count += 1;
+      if (count % itemsPerCheck === 0 && this.isDue()) await this.nextTurn();
+    }
+  }
+
   #add(owner: WorkOwner, waiting: Waiting): void {
     if (typeof owner === "string") this.#waiting.add(owner, waiting);
     else {

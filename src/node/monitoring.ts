@@ -136,7 +136,7 @@ export function startMonitoring(
     history: new StoredHistory(serving.broker),
     sharedIds,
     messagesOf: (question) => clientMessages(serving.broker, question),
-    sessions: () => serving.broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
+    sessions: () => serving.broker.state.sessions,
     connectedSessions: () => serving.broker.state.connectedSessions(),
     sessionOf: (clientId) => serving.broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => serving.broker.state.calendar.dateOf(timeMs),

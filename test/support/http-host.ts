@@ -98,7 +98,7 @@ export async function startHttpHost(
     messagesOf: (question) => clientMessages(broker, question),
     sharedIds: new SharedIds(links, clientEvents.takeovers),
     lags: overview.lags,
-    sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
+    sessions: () => broker.state.sessions,
     connectedSessions: () => broker.state.connectedSessions(),
     sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => broker.state.calendar.dateOf(timeMs),

@@ -4,6 +4,7 @@
  */
 
 import { firstIndex } from "../../../common/search.js";
+import { compareStrings, SortedSet } from "../../../common/sorted-set.js";
 import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import { type Drop, withDrop } from "../drops.js";
@@ -29,6 +30,14 @@ export class Sessions {
    * array.
    */
   #ordered: SessionState[] = [];
+  /**
+   * The sessions with numbers up to `#sortedThrough`, sorted by client id. Newer ones are added when the order is
+   * next needed, so a node on which nobody lists sessions does not pay for it.
+   */
+  readonly #sorted = new SortedSet<SessionState>((one, other) =>
+    compareStrings(one.clientId, other.clientId),
+  );
+  #sortedThrough = 0;
   #nextNumber = 1;
   readonly #changed: SessionState[] = [];
   readonly #ended: SessionState[] = [];
@@ -127,6 +136,17 @@ export class Sessions {
   }
 
   /**
+   * Returns the present sessions in order of client id, for one iteration. Each call sorts in at most `newMax` new
+   * sessions, and returns `null` if more may remain, so that the caller can yield to other work between calls.
+   */
+  inOrder(newMax: number): Iterable<SessionState> | null {
+    const added = this.page(this.#sortedThrough, newMax);
+    for (const session of added) this.#sorted.add(session);
+    this.#sortedThrough = added.at(-1)?.number ?? this.#sortedThrough;
+    return added.length < newMax ? this.#sorted.snapshot() : null;
+  }
+
+  /**
    * Creates an MQTT session. No other session may have this client id. Messages up to stream position
    * `through` count as already delivered to it.
    */
@@ -152,6 +172,7 @@ export class Sessions {
     this.#byNumber.delete(session.number);
     this.#byClientId.delete(session.clientId);
     this.#byUser.delete(session);
+    if (session.number <= this.#sortedThrough) this.#sorted.remove(session);
     for (const watcher of this.#watchers) watcher(session);
     if ((session.marks & IS_STORED) !== 0) this.#ended.push(session);
     if (this.#ordered.length > 1.25 * this.#byNumber.size + 64) this.#ordered = [...this.all()];

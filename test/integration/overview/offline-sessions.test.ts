@@ -48,7 +48,7 @@ function stage() {
     history: new StoredHistory(broker),
     messagesOf: vi.fn(),
     sharedIds: new SharedIds(links, events.takeovers),
-    sessions: all,
+    sessions: () => broker.machine.sessions,
     connectedSessions: () => [],
     sessionOf: (id) => {
       calls.sessionOf += 1;

@@ -78,8 +78,9 @@ describe("the store of client events", () => {
   it("stays within its byte limit, however long the texts are", () => {
     const long = "x".repeat(60_000);
     for (let at = 0; at < 500; at += 1) note(`${at}\n${long}`, { ...WRONG, detail: long, topic: long });
-    expect(Buffer.byteLength(JSON.stringify(events.all()))).toBeLessThan(BYTES_MAX / 4);
-    expect(events.all().at(-1)?.id).toMatch(/^499\ufffdx{252}…$/);
+    const all = [...events.snapshot().inOrder];
+    expect(Buffer.byteLength(JSON.stringify(all))).toBeLessThan(BYTES_MAX / 4);
+    expect(all.at(-1)?.id).toMatch(/^499\ufffdx{252}…$/);
   });
 
   it("finds a client without an id by its address, including an IPv6 address", () => {

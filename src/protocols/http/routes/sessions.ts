@@ -1,13 +1,12 @@
 /** The /sessions routes, which list, show and delete the cluster's MQTT sessions, connected or not. */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import { JangadaError } from "../../../base/errors.js";
 import {
   filterAsSent,
   inFlightOf,
   isActiveSubscription,
+  searchByLag,
 } from "../../../services/overview/clients/sessions.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.js";
 import { SESSION_NEVER_EXPIRES, type SubscriptionOptions } from "../../../state-machine/command.js";
@@ -118,12 +117,12 @@ async function pageByLag(
 ): Promise<ListPage<Session>> {
   const { broker, monitoring, rankings } = context;
   await awaitConsistency(context, query);
-  const { rows, next } = await rankings.sessions.page(query, async (visit) => {
-    const all = await monitoring.overview.lags.ofAllSessions();
-    const sessions = broker.state.sessions.page(0, Number.POSITIVE_INFINITY);
-    const measure = ({ clientId }: Session): void => visit(clientId, all.get(clientId)?.lag ?? 0);
-    await systemScheduler.each(sessions, measure, RANKED_PER_CHECK);
-  });
+  const lags = await monitoring.overview.lags.ofAllSessions();
+  const { rows, next } = await rankings.sessions.searchPage(
+    query,
+    (visit, isWanted) => searchByLag(broker.state.sessions, lags, visit, isWanted),
+    (clientId) => broker.state.sessions.byClientId(clientId) !== undefined,
+  );
   return { rows: rows.flatMap((clientId) => broker.state.sessions.byClientId(clientId) ?? []), next };
 }
 

@@ -1,4 +1,5 @@
 /** Records the recent connects, disconnects and rejections of each client of this node, in bounded memory. */
+import { compareStrings, SortedSet } from "../../../../common/sorted-set.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ClientReason } from "../../../state-machine/sessions/commands.js";
 import type { ClientName } from "../base/report.js";
@@ -111,9 +112,11 @@ class HistoryCache {
   readonly histories = new Map<string, StoredHistory>();
   bytes = 0;
   readonly #bytesMax: number;
+  readonly #onEvicted: (history: StoredHistory) => void;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, onEvicted: (history: StoredHistory) => void) {
     this.#bytesMax = bytesMax;
+    this.#onEvicted = onEvicted;
   }
 
   take(key: string): StoredHistory | undefined {
@@ -148,7 +151,8 @@ class HistoryCache {
     }
     for (const key of keysByStep.reverse().flat()) {
       if (this.bytes <= this.#bytesMax * (1 - EVICTION_RATIO)) return;
-      this.take(key);
+      const history = this.take(key);
+      if (history !== undefined) this.#onEvicted(history);
     }
   }
 }
@@ -162,12 +166,21 @@ export class ClientEvents {
    */
   readonly #admitted: HistoryCache;
   readonly #unauthenticated: HistoryCache;
+  /** The histories of both caches in order of client id, and those among them that have a refusal. */
+  readonly #sorted = new SortedSet<ClientHistory>(
+    (one, other) => compareStrings(one.id, other.id) || compareStrings(one.edge, other.edge),
+  );
+  readonly #refused = new Set<ClientHistory>();
 
   constructor(clock: Pick<Clock, "nowMs">, bytesMax: number) {
     this.#clock = clock;
     this.takeovers = new Takeovers(clock);
-    this.#admitted = new HistoryCache(bytesMax * (1 - UNAUTHENTICATED_RATIO));
-    this.#unauthenticated = new HistoryCache(bytesMax * UNAUTHENTICATED_RATIO);
+    const forget = (history: ClientHistory): void => {
+      this.#sorted.remove(history);
+      this.#refused.delete(history);
+    };
+    this.#admitted = new HistoryCache(bytesMax * (1 - UNAUTHENTICATED_RATIO), forget);
+    this.#unauthenticated = new HistoryCache(bytesMax * UNAUTHENTICATED_RATIO, forget);
   }
 
   /** The estimated heap usage of the recorded events, in bytes. */
@@ -193,15 +206,10 @@ export class ClientEvents {
   /** Records that a message exceeded the Maximum Packet Size of a connected MQTT client. */
   noteOversized(id: string, message: Omit<OversizedMessages, "count">): void {
     const key = joined("mqtt", id);
-    const history = this.#admitted.take(key) ?? {
-      id,
-      edge: "mqtt",
-      named: true,
-      events: [],
-      wasRefused: false,
-      source: "",
-      bytes: 0,
-    };
+    const admitted = this.#admitted.take(key);
+    const history = admitted ?? this.#unauthenticated.take(key) ?? this.#create(id, "mqtt", true);
+    // The client is connected, so it must not keep the label of a rejected CONNECT.
+    if (admitted === undefined) history.source = "";
     const known = history.oversized ?? [];
     const same = known.find(
       ({ topic, isCertain }) => topic === message.topic && isCertain === message.isCertain,
@@ -219,8 +227,15 @@ export class ClientEvents {
     return this.#admitted.histories.get(key) ?? this.#unauthenticated.histories.get(key);
   }
 
-  all(): readonly ClientHistory[] {
-    return [...this.#admitted.histories.values(), ...this.#unauthenticated.histories.values()];
+  /** Lists the present histories: those with a refusal, and all in order of client id, for one iteration. */
+  snapshot(): { readonly refused: ReadonlySet<ClientHistory>; readonly inOrder: Iterable<ClientHistory> } {
+    return { refused: new Set(this.#refused), inOrder: this.#sorted.snapshot() };
+  }
+
+  #create(id: string, edge: ClientName["edge"], named: boolean): StoredHistory {
+    const history = { id, edge, named, events: [], wasRefused: false, source: "", bytes: 0 };
+    this.#sorted.add(history);
+    return history;
   }
 
   #add(
@@ -233,16 +248,7 @@ export class ClientEvents {
     const { edge, user } = client;
     const key = joined(edge, id);
     const admitted = this.#admitted.take(key);
-    const history = admitted ??
-      this.#unauthenticated.take(key) ?? {
-        id,
-        edge,
-        named,
-        events: [],
-        wasRefused: false,
-        source: "",
-        bytes: 0,
-      };
+    const history = admitted ?? this.#unauthenticated.take(key) ?? this.#create(id, edge, named);
     const isAdmitted = named && happening.kind !== "connect_refused";
     // Label the client's event history with where the client connected from (`source`). When the cache is
     // full, the source that uses the most memory loses histories first.
@@ -253,6 +259,7 @@ export class ClientEvents {
     else if (admitted === undefined) history.source = joined(host, happening.cause ?? happening.code ?? "");
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);
     history.wasRefused ||= isRefusalEvent(happening);
+    if (history.wasRefused) this.#refused.add(history);
     history.bytes = historyBytesOf(history);
     (isAdmitted || admitted !== undefined ? this.#admitted : this.#unauthenticated).put(key, history);
   }

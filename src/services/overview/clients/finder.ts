@@ -19,7 +19,6 @@ import { isConnectionEvent, withoutPort } from "./events.js";
 import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.js";
 import type { ClientMessages, MessageQuestion } from "./messages.js";
 import {
-  compareIds,
   hasText,
   isInState,
   OwnClients,
@@ -28,7 +27,13 @@ import {
   PAGE_FILTERS_MAX,
   ROW_FILTERS_MAX,
 } from "./own-clients.js";
-import { activeFilters, inFlightOf, isActiveSubscription } from "./sessions.js";
+import {
+  activeFilters,
+  inFlightOf,
+  isActiveSubscription,
+  type OrderedSessions,
+  visitInOrder,
+} from "./sessions.js";
 import {
   type CleanSessionSearch,
   type ClientList,
@@ -47,7 +52,7 @@ export interface FinderSources extends Omit<OwnSources, "nodeId"> {
   readonly clock: Clock;
   readonly links: NodeLinks;
   readonly lags: Pick<Lags, "ofConnections" | "ofOfflineSessions" | "ofSessions">;
-  readonly sessions: () => readonly Session[];
+  readonly sessions: () => OrderedSessions;
   readonly connectedSessions: () => readonly Session[];
   readonly history: StoredHistory;
   readonly sharedIds: SharedIds;
@@ -303,13 +308,18 @@ export class ClientFinder {
       const session = sessionOf(id);
       if (session !== undefined) offer(session);
     };
-    const offerWithoutLag = (session: Session): boolean => !lags.has(session.clientId) && offer(session);
     // Offline sessions without lag differ only in their ids, so only the first of them need a row.
-    const first = new TopN<Session>(search.limit, (one, other) => compareIds(one.clientId, other.clientId));
-    const sift = (session: Session): unknown =>
-      session.owner === null ? first.offer(session, offerWithoutLag) : offerWithoutLag(session);
+    let missing = (search.state ?? "away") === "away" ? search.limit : 0;
+    const offerWithoutLag = (session: Session): boolean => {
+      const isOffline = session.owner === null;
+      if (lags.has(session.clientId) || (isOffline && missing === 0)) return false;
+      return offer(session) && isOffline;
+    };
     await systemScheduler.each(lags.keys(), offerWithLag, RANKED_PER_CHECK);
-    await systemScheduler.each(sessions(), sift, RANKED_PER_CHECK);
+    await visitInOrder(sessions(), (session) => {
+      if (offerWithoutLag(session)) missing -= 1;
+      return missing === 0 && unanswered.length === 0;
+    });
     return top.sorted();
   }
 }

@@ -5,13 +5,14 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { compareStrings } from "../../../../common/sorted-set.js";
 import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.js";
 import { isEdge } from "../../../state-machine/effects.js";
 import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../base/report.js";
 import { type Lags, type MeteredSubscriber, NO_LAG } from "../statistics/lags.js";
 import type { Meters } from "../statistics/meters.js";
-import { compareIds, type OwnClient } from "./own-clients.js";
+import type { OwnClient } from "./own-clients.js";
 import { ORDERS } from "./shapes.js";
 
 type Name = Pick<ClientName, "id" | "edge">;
@@ -155,7 +156,7 @@ export class NodeClients {
   }
 
   async #ownKeys({ after, limit, withPublishers }: KeysAfter): Promise<string[]> {
-    const first = new TopN<string>(limit, compareIds);
+    const first = new TopN<string>(limit, compareStrings);
     const offer = (client: OwnClient): void => {
       const key = clientKey(client);
       if (key > after) first.offer(key);

@@ -1,6 +1,7 @@
 /** Responds to queries about clients, using this process's own connections and recorded events. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { compareStrings } from "../../../../common/sorted-set.js";
 import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import { deliversTopic } from "../../../base/access/filters.js";
 import type { CertificateId } from "../../../base/access/model.js";
@@ -65,11 +66,7 @@ export function isInState({ state }: ClientSearch, row: Ranked): boolean {
 }
 
 function byId(one: Pick<Ranked, "id">, other: Pick<Ranked, "id">): number {
-  return compareIds(one.id, other.id);
-}
-
-export function compareIds(one: string, other: string): number {
-  return one > other ? 1 : -Number(one < other);
+  return compareStrings(one.id, other.id);
 }
 
 /**
@@ -132,16 +129,19 @@ export class OwnClients {
       top.offer({ id, state, since, rates, lag, event, row: () => row });
       return state === "away";
     };
-    // Once offline sessions fill the page, a client with a later id gets on it only through a refusal.
-    const away = new TopN<ClientHistory>(search.limit, byId);
-    const sift = (history: ClientHistory): unknown =>
-      history.wasRefused ? offerHistory(history) : away.offer(history, offerHistory);
     // List the connected clients and the event histories at the same moment. A client that connected between
     // the two reads would have a history but no connection, and be shown as disconnected.
     const clients = this.#connected();
-    const histories = events.all();
+    const { refused, inOrder } = events.snapshot();
     await systemScheduler.each(clients, offerClient, RANKED_PER_CHECK);
-    await systemScheduler.each(histories, sift, RANKED_PER_CHECK);
+    await systemScheduler.each(refused, offerHistory, RANKED_PER_CHECK);
+    // Once offline sessions fill the page, a client with a later id gets on it only through a refusal.
+    let missing = search.state === "connected" || search.state === "refused" ? 0 : search.limit;
+    const sift = (history: ClientHistory): boolean => {
+      if (!refused.has(history) && offerHistory(history)) missing -= 1;
+      return missing <= 0;
+    };
+    await systemScheduler.until(inOrder, sift, RANKED_PER_CHECK);
     return top.sorted().map(({ row }) => row());
   }
 
@@ -193,7 +193,7 @@ export class OwnClients {
   /** Returns the first ids of this process's clean sessions that have a non-shared subscription to a topic. */
   async cleanSessions({ topic, limit }: CleanSessionSearch): Promise<string[]> {
     const { clients, sessionOf } = this.#sources;
-    const first = new TopN<string>(limit, compareIds);
+    const first = new TopN<string>(limit, compareStrings);
     const matches = (it: SubscriptionOptions): boolean =>
       it.share === "" && filterMatches(it.filter, topic) && deliversTopic(it, topic);
     await systemScheduler.each(clients(), (client) => {

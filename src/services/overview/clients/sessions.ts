@@ -1,6 +1,44 @@
-/** Session statistics that are shared by several routes. */
+/** Session statistics and listings that are shared by several routes. */
+import { systemScheduler } from "../../../../common/scheduler.js";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
+import type { Machine } from "../../../state-machine/machine.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
+
+/** The number of new sessions that are sorted between two reads of the clock. */
+const SORTED_PER_CHECK = 256;
+
+export type OrderedSessions = Pick<Machine["sessions"], "inOrder">;
+
+/** Visits the sessions in order of client id, until `visit` returns true. */
+export async function visitInOrder(
+  sessions: OrderedSessions,
+  visit: (session: Session) => boolean,
+): Promise<void> {
+  for (;;) {
+    const sorted = sessions.inOrder(SORTED_PER_CHECK);
+    if (sorted !== null) return systemScheduler.until(sorted, visit, RANKED_PER_CHECK);
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+  }
+}
+
+/**
+ * Visits at least the sessions that `isWanted` accepts, with their lags. Higher lags rank first, and equal ones by
+ * client id, so only the first of the sessions without lag are visited.
+ */
+export async function searchByLag(
+  sessions: OrderedSessions,
+  lags: ReadonlyMap<string, { readonly lag: number }>,
+  visit: (clientId: string, lag: number) => void,
+  isWanted: (clientId: string, lag: number) => boolean,
+): Promise<void> {
+  await systemScheduler.each(lags, ([clientId, { lag }]) => visit(clientId, lag), RANKED_PER_CHECK);
+  await visitInOrder(sessions, ({ clientId }) => {
+    if (!isWanted(clientId, 0)) return true;
+    if (!lags.has(clientId)) visit(clientId, 0);
+    return false;
+  });
+}
 
 export const isActiveSubscription = ({ until }: SessionSubscription): boolean =>
   until === Number.POSITIVE_INFINITY;

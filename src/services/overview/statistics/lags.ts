@@ -171,11 +171,9 @@ export class Lags {
   }
 
   async #countAllSessions(): Promise<LagTable> {
-    const { sessions } = this.#sources.machine();
-    const all = sessions.connected === 0 ? [] : sessions.page(0, Number.POSITIVE_INFINITY);
     const [offline, connected] = await Promise.all([
       this.#countOfflineSessions(),
-      this.ofSessions(all.filter(({ owner }) => owner !== null)),
+      this.ofSessions(this.#sources.machine().connectedSessions()),
     ]);
     const lags = new Map<string, Lag>();
     for (const table of [offline, connected])

@@ -49,6 +49,8 @@ interface SessionQueries {
     ofUsers(users: Iterable<string>): readonly Session[];
     /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
     page(after: number, limit: number): readonly Session[];
+    /** Returns the sessions in order of client id, or `null` if it must be called again. See `Sessions.inOrder`. */
+    inOrder(newMax: number): Iterable<Session> | null;
     watch(watcher: (session: Session) => void): void;
   };
   readonly discardedSessions: Pick<State["discardedSessions"], "of" | "next">;
