@@ -401,6 +401,8 @@ export interface ConsumersView {
   byNumber(number: number): Consumer | undefined;
   /** Returns all consumers, oldest first. */
   all(): Iterable<Consumer>;
+  /** Returns up to `limit` consumers with a number above `after`, oldest first. */
+  page(after: number, limit: number): readonly Consumer[];
   /** Returns whether a consumer's full backlog refuses publishes, instead of losing messages. */
   isLossless(consumer: Consumer): boolean;
   /** Returns the filters and start positions of the messages that retention must keep for consumers. */

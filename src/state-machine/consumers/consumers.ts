@@ -4,6 +4,7 @@
  * are leased together.
  */
 
+import { SortedSet } from "../../../common/sorted-set.js";
 import { limits } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { FULL_BACKLOGS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.js";
@@ -39,6 +40,7 @@ export class Consumers {
   readonly #fullBacklogs: FullBacklogs;
   readonly #state: { readonly topics: Pick<Topics, "byId">; readonly timeMs: number };
   readonly #byNumber = new Map<number, ConsumerState>();
+  readonly #sorted = new SortedSet<ConsumerState>((one, other) => one.number - other.number);
   readonly #byName = new Map<string, ConsumerState>();
   readonly #byFilter = new TopicTrie<ConsumerState>();
   readonly #byTopic = new Map<number, readonly ConsumerState[]>();
@@ -127,6 +129,14 @@ export class Consumers {
     return this.#byNumber.values();
   }
 
+  /** Returns up to `limit` consumers with a number above `after`, oldest first. */
+  page(after: number, limit: number): readonly ConsumerState[] {
+    const page: ConsumerState[] = [];
+    for (const consumer of this.#sorted.from(({ number }) => number > after))
+      if (page.push(consumer) >= limit) break;
+    return page;
+  }
+
   /**
    * Returns the earliest time at which a timer of any consumer may be due, on the cluster's replicated clock,
    * or 0 if there is none. The timers are for leases, retry delays and tests of a failing endpoint.
@@ -142,6 +152,7 @@ export class Consumers {
 
   add(consumer: ConsumerState): void {
     this.#byNumber.set(consumer.number, consumer);
+    this.#sorted.add(consumer);
     this.#byName.set(consumer.name, consumer);
     this.#listen(consumer, true);
   }
@@ -158,6 +169,7 @@ export class Consumers {
   delete(consumer: ConsumerState): void {
     this.touch(consumer);
     this.#byNumber.delete(consumer.number);
+    this.#sorted.remove(consumer);
     this.#byName.delete(consumer.name);
     this.#listen(consumer, false);
     consumer.table.removeAll(() => true);

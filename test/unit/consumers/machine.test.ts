@@ -408,3 +408,19 @@ describe("a push consumer", () => {
     ]);
   });
 });
+
+it("a page of consumers follows its cursor, and examines few of the others", () => {
+  const driver = started();
+  const { consumers } = driver.machine;
+  for (let nth = 0; nth < 1_000; nth += 1) driver.apply(put(driver.machine, `c${nth}`));
+  const after = consumers.byName("c900")!.number;
+  for (const name of ["c900", "c902"])
+    driver.apply({ kind: "delete-consumer", consumer: consumers.byName(name)!.number });
+  const examined = new Set<number>();
+  for (const consumer of consumers.all()) {
+    const { number } = consumer;
+    Object.defineProperty(consumer, "number", { get: () => examined.add(number) && number });
+  }
+  expect(consumers.page(after, 3).map(({ name }) => name)).toEqual(["c901", "c903", "c904"]);
+  expect(examined.size).toBeLessThan(20);
+});

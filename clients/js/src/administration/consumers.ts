@@ -10,6 +10,7 @@ import {
   CANCELLABLE,
   type Cancellable,
   json,
+  PAGE_ROWS,
   paged,
   type Send,
   signalOf,
@@ -60,7 +61,8 @@ export class Consumers extends FailedJobs {
 
   /** Yields all consumers, oldest first. */
   list({ signal }: Cancellable = {}): AsyncGenerator<Consumer, void, void> {
-    return paged<Consumer>(this.#send, { path: "consumers", signal }, "consumers", CONSUMER);
+    const request = { path: "consumers", query: { limit: PAGE_ROWS }, signal };
+    return paged<Consumer>(this.#send, request, "consumers", CONSUMER);
   }
 
   /** Deletes a consumer, but not its topics or dead letters. Throws `consumer_not_found`. */

@@ -7,6 +7,7 @@ import {
   awaitRemoval,
   CANCELLABLE,
   type Cancellable,
+  PAGE_ROWS,
   paged,
   type Send,
   signalOf,
@@ -30,7 +31,6 @@ export interface ImportOptions extends Cancellable {
 const REQUEST_MAX = { readings: 5_000, characters: 384 * 1024 } as const;
 /** The response timeout. It is long because the node may first have to read the topic's whole history. */
 const IMPORT_MS_MAX = 300_000;
-const PAGE_ROWS = 1_000;
 
 /** A replacer for `JSON.stringify` that rejects the numbers that it would silently turn into `null`. */
 function finiteOnly(name: string, value: unknown): unknown {

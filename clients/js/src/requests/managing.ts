@@ -67,6 +67,9 @@ export function rowsIn<Row extends object>(
   return rows.map((row) => shaped<Row>(row, shape));
 }
 
+/** The largest page that a node serves. A list that is usually read to its end needs fewer requests with it. */
+export const PAGE_ROWS = 1_000;
+
 /**
  * Yields the rows of all pages of a paginated route. `cursorName` is the query parameter in which the
  * previous page's `next` value is sent.

@@ -145,7 +145,7 @@ export const consumerRoutes: readonly Route[] = [
     async handle({ query, request }, context) {
       const after = Number(keyOfCursor(query.cursor, (key) => NUMBER.test(key)));
       await awaitConsistency(context, query);
-      const later = [...context.consumers.all()].filter(({ number }) => number > after);
+      const later = context.broker.state.consumers.page(after, query.limit + 1);
       const { rows, next } = pageOf(later, query.limit, ({ number }) => String(number));
       const lags = await countWaiting(context, rows);
       const identity = await identityOf(context, request);
