@@ -22,6 +22,11 @@ const PAGE_BYTES_MAX = 1024 * 1024;
  */
 const READS_MAX = 16;
 const READS_MIN = 2;
+/**
+ * At the density of the last read, the next one covers at most this multiple of the missing messages. Its page
+ * holds twice their number, so a wider read would overflow.
+ */
+const SPARE_FACTOR = 1.5;
 
 interface Parts {
   readonly catalog: SegmentCatalog;
@@ -69,6 +74,8 @@ export class HistorySearch {
     let upper = through;
     let missing = last;
     let expired = 0;
+    /** The number of positions that the last read covered if it found messages, and otherwise 0. */
+    let fruitfulWidth = 0;
     while (missing > 0 && isWanted?.() !== false) {
       // A wildcard search starts by testing the topic of every message. Once it covers more messages than
       // there are topics, testing every topic once is cheaper. So switch to a list of the matching topics.
@@ -77,8 +84,10 @@ export class HistorySearch {
       const newest = states === null ? upper : newestUpTo(states, upper);
       // The queried topics have no message after `newest` in the part that is left to search, so jump back to
       // there. Also reset `window`, the number of positions per read. It grew while reads found nothing, and
-      // could now cover far more messages than are needed.
-      if (newest < upper) [upper, window] = [newest, new Window(missing)];
+      // could now cover far more messages than are needed. A short jump after a read with messages is only the
+      // usual distance between scattered topics, for which the window already has the right size.
+      if (upper - newest > fruitfulWidth) window = new Window(missing);
+      upper = newest;
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
       const query: ReadQuery = {
@@ -95,7 +104,9 @@ export class HistorySearch {
         start = (counted[0] ?? start + 1) - 1;
         missing -= counted.length;
         expired += found.messages - found.unexpired.length;
+        fruitfulWidth = found.messages > 0 ? upper - after : 0;
         upper = after;
+        if (counted.length > 0) window.narrowTo((SPARE_FACTOR * missing * fruitfulWidth) / counted.length);
         if (states !== null && missing > 0)
           window.widenTo(Math.min(missing, PAGE_MESSAGES_MAX / 2) * meanDistance(states, upper));
       }
@@ -162,6 +173,10 @@ class Window {
    */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));
+  }
+
+  narrowTo(width: number): void {
+    this.width = Math.min(this.width, Math.ceil(width));
   }
 
   adapt({ after, through, messagesMax, bytesMax }: ReadQuery, { messages, bytes, next }: Found): void {
