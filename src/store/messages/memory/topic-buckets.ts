@@ -4,14 +4,12 @@
  */
 
 import type { Scheduler } from "../../../../common/scheduler.js";
-import { TopN } from "../../../../common/top-n.js";
 import type { SizeFigure, SizeSearch } from "../../message-store.js";
 import { ORDINARY, type RetentionAccount } from "./account.js";
+import { Bound, Bounded, BoundTree } from "./bound-tree.js";
 
 /** The number of ids in a bucket, which has one bit of a mask for each. */
 const BUCKET_IDS = 32;
-/** The number of buckets that a search for the largest topics sorts, which is enough for a usual page. */
-const FIRST_BUCKETS = 256;
 
 interface Summarized extends Readonly<Record<SizeFigure, number>> {
   readonly ref: { readonly id: number; readonly name: string };
@@ -20,19 +18,7 @@ interface Summarized extends Readonly<Record<SizeFigure, number>> {
   readonly account: RetentionAccount;
 }
 
-/** An upper bound on the rank of a bucket's topics: none has a higher value, or the same and an earlier name. */
-class Bound {
-  value = 0;
-  name = "";
-
-  include(value: number, name: string): void {
-    if (value < this.value || (value === this.value && name >= this.name)) return;
-    this.value = value;
-    this.name = name;
-  }
-}
-
-class Bucket {
+class Bucket extends Bounded {
   readonly firstId: number;
   /** The mask of the topics that exist. */
   members = 0;
@@ -40,10 +26,9 @@ class Bucket {
   configured = 0;
   /** The timestamp of the oldest message in the ordinary account, or `null` if it must be computed again. */
   oldestMs: number | null = null;
-  messages = new Bound();
-  bytes = new Bound();
 
   constructor(firstId: number) {
+    super();
     this.firstId = firstId;
   }
 }
@@ -54,6 +39,7 @@ const bitOf = (id: number): number => 1 << (id % BUCKET_IDS);
 export class TopicBuckets<State extends Summarized> {
   readonly #states: ReadonlyMap<number, State>;
   readonly #buckets = new Map<number, Bucket>();
+  readonly #tree = new BoundTree<Bucket>();
 
   /** `states` has the topics by id. Its owner must report each change to them. */
   constructor(states: ReadonlyMap<number, State>) {
@@ -61,8 +47,12 @@ export class TopicBuckets<State extends Summarized> {
   }
 
   added(id: number): void {
-    const bucket = this.#buckets.get(numberOf(id)) ?? new Bucket(numberOf(id) * BUCKET_IDS);
-    this.#buckets.set(numberOf(id), bucket);
+    let bucket = this.#buckets.get(numberOf(id));
+    if (bucket === undefined) {
+      bucket = new Bucket(numberOf(id) * BUCKET_IDS);
+      this.#buckets.set(numberOf(id), bucket);
+      this.#tree.add(numberOf(id), bucket);
+    }
     bucket.members |= bitOf(id);
     bucket.configured |= bitOf(id);
   }
@@ -73,14 +63,18 @@ export class TopicBuckets<State extends Summarized> {
     bucket.members &= ~bitOf(id);
     bucket.configured &= ~bitOf(id);
     bucket.oldestMs = null;
-    if (bucket.members === 0) this.#buckets.delete(numberOf(id));
+    if (bucket.members !== 0) return;
+    this.#buckets.delete(numberOf(id));
+    this.#tree.remove(numberOf(id), bucket);
   }
 
   /** Reports that a topic's counts have risen. A fall needs no report, because the bounds still hold. */
   grew({ ref, messages, bytes }: State): void {
     const bucket = this.#buckets.get(numberOf(ref.id));
-    bucket?.messages.include(messages, ref.name);
-    bucket?.bytes.include(bytes, ref.name);
+    if (bucket === undefined) return;
+    bucket.messages.include(messages, ref.name);
+    bucket.bytes.include(bytes, ref.name);
+    if (bucket.parent?.isOutdated === false) bucket.changed();
   }
 
   /** Reports that a topic's oldest message is another one now. */
@@ -107,12 +101,7 @@ export class TopicBuckets<State extends Summarized> {
   async oldestMs(scheduler: Scheduler): Promise<number> {
     let oldestMs = Number.POSITIVE_INFINITY;
     const visit = (bucket: Bucket): void => {
-      bucket.oldestMs ??= Math.min(
-        ...this.#statesIn(bucket)
-          .filter(({ account, firstPosition }) => account === ORDINARY && firstPosition > 0)
-          .map(({ firstTimestampMs }) => firstTimestampMs),
-      );
-      oldestMs = Math.min(oldestMs, bucket.oldestMs);
+      oldestMs = Math.min(oldestMs, this.#oldestIn(bucket));
     };
     await scheduler.each(this.#buckets.values(), visit, BUCKET_IDS);
     return oldestMs;
@@ -120,25 +109,27 @@ export class TopicBuckets<State extends Summarized> {
 
   /** See `ReadableStore.visitLargest`. */
   async visitLargest(scheduler: Scheduler, { figure, isWanted, visit }: SizeSearch): Promise<void> {
-    // Visit the most promising buckets first, so that `isWanted` soon rejects the others.
-    const best = new TopN<Bucket>(FIRST_BUCKETS, (one, other) => {
-      const { value, name } = one[figure];
-      return other[figure].value - value || (name < other[figure].name ? -1 : 1);
-    });
-    for (const bucket of this.#buckets.values()) best.offer(bucket);
-    const first = new Set(best.sorted());
-    const others = [...this.#buckets.values()].filter((bucket) => !first.has(bucket));
-    for (const bucket of [...first, ...others]) {
-      const { value, name } = bucket[figure];
-      if (value === 0 || !isWanted(name, value)) continue;
+    for (const bucket of this.#tree.highest(figure, isWanted)) {
       const exact = new Bound();
       for (const state of this.#statesIn(bucket)) {
         exact.include(state[figure], state.ref.name);
         if (state[figure] > 0) visit(state.ref, state[figure]);
       }
-      bucket[figure] = exact;
+      if (exact.value !== bucket[figure].value || exact.name !== bucket[figure].name) {
+        bucket[figure] = exact;
+        bucket.changed();
+      }
       if (scheduler.isDue()) await scheduler.nextTurn();
     }
+  }
+
+  #oldestIn(bucket: Bucket): number {
+    bucket.oldestMs ??= Math.min(
+      ...this.#statesIn(bucket)
+        .filter(({ account, firstPosition }) => account === ORDINARY && firstPosition > 0)
+        .map(({ firstTimestampMs }) => firstTimestampMs),
+    );
+    return bucket.oldestMs;
   }
 
   #statesIn({ firstId, members }: Bucket, mask = members): State[] {
