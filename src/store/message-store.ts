@@ -140,6 +140,9 @@ export interface ReadableStore extends PageStore {
 
   stats(topicId: number): TopicStats;
 
+  /** An object that is replaced whenever a topic loses its last message, other than by `forget`. */
+  readonly emptiedVersion?: object | undefined;
+
   /** Visits the topics with a positive value that the search wants, and a few others. */
   visitLargest?(search: SizeSearch): Promise<void>;
 

@@ -138,6 +138,16 @@ export interface RetentionLimits {
   /** Identifies the retention rules on which `topic` is based. It must be another object whenever they differ. */
   readonly ruleSet?: object;
   /**
+   * Describes the ordinary topics, which have neither a rule nor own retention. A round then skips those without an
+   * old message, if it knows them from an earlier round with the same `ruleSet` and `ownVersion`.
+   */
+  readonly ordinary?: {
+    /** The age limit that `topic` returns for them. They must have no other limit. */
+    readonly ageMs: number;
+    /** Returns an object that is replaced whenever the own retention of an existing topic changes. */
+    readonly ownVersion: () => object;
+  };
+  /**
    * Says that a dry run needs only the statistics of the rules. It then skips the topics without a rule or own
    * retention, if it knows them from an earlier run with the same `ruleSet`.
    */

@@ -306,6 +306,10 @@ export class SegmentStore implements MemberStore {
     return { messages: state.messages, bytes: state.bytes, firstPosition: state.firstPosition };
   }
 
+  get emptiedVersion(): object | undefined {
+    return this.#opened?.table.emptiedVersion;
+  }
+
   visitLargest(search: SizeSearch): Promise<void> {
     const { catalog, table } = this.#counted();
     return table.buckets.visitLargest(catalog.scheduler, search);

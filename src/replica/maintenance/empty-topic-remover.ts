@@ -6,7 +6,7 @@
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Command, EmptyTopic } from "../../state-machine/command.js";
-import type { Machine } from "../../state-machine/machine.js";
+import type { Machine, Topic } from "../../state-machine/machine.js";
 import type { ReadableStore } from "../../store/message-store.js";
 import type { Done } from "../submitting/batch.js";
 
@@ -18,7 +18,7 @@ export interface EmptyTopicRemoverOptions {
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
-  readonly store: Pick<ReadableStore, "stats">;
+  readonly store: Pick<ReadableStore, "stats" | "emptiedVersion">;
   /**
    * Resolves with the given topics that are empty on every member, or with `null` if all topics must
    * wait for a member that does not respond. Near the topic limit, they do not wait (empty-topics.ts).
@@ -34,6 +34,14 @@ interface Waiting extends EmptyTopic {
   readonly sinceMs: number;
 }
 
+/** The topics that had no stored message at the last check, whether or not they may be removed. */
+interface Checked {
+  readonly emptyIds: readonly number[];
+  /** The topics with this or a higher id were created later. */
+  readonly nextId: number;
+  readonly emptiedVersion: object | undefined;
+}
+
 /**
  * The maximum number of empty topics that one Raft command removes. It is small enough that applying the
  * command does not delay publishes.
@@ -44,6 +52,8 @@ export class EmptyTopicRemover {
   readonly #options: EmptyTopicRemoverOptions;
   /** The empty topics that are waiting to be removed, keyed by topic id. Only the leader fills this map. */
   #waiting: ReadonlyMap<number, Waiting> = new Map();
+  /** The last check of each state machine. Installing a snapshot replaces the instance, whose check is then unused. */
+  readonly #checked = new WeakMap<object, Checked>();
   #isBusy = false;
   #isStopped = false;
   #cancel: Cancel = () => undefined;
@@ -84,16 +94,22 @@ export class EmptyTopicRemover {
     const waiting = new Map<number, Waiting>();
     const due: EmptyTopic[] = [];
     if (this.#isLeading) {
-      for (const topic of machine().topics.all()) {
+      const { topics } = machine();
+      const emptyIds: number[] = [];
+      const checked = { emptyIds, nextId: topics.nextId, emptiedVersion: store.emptiedVersion };
+      for (const topic of candidates(topics, this.#checked.get(topics), checked)) {
         if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
         const { id, newestPosition } = topic;
-        if (store.stats(id).messages > 0 || !machine().mayEnd(topic)) continue;
+        if (id >= checked.nextId || store.stats(id).messages > 0) continue;
+        emptyIds.push(id);
+        if (!machine().mayEnd(topic)) continue;
         const known = this.#waiting.get(id);
         const empty =
           known?.newestPosition === newestPosition ? known : { id, newestPosition, sinceMs: nowMs };
         waiting.set(id, empty);
         if (nowMs - empty.sinceMs >= emptyMs) due.push(empty);
       }
+      this.#checked.set(topics, checked);
     }
     this.#waiting = waiting;
     return due;
@@ -104,4 +120,24 @@ export class EmptyTopicRemover {
       this.#options.submit({ kind: "end-topics", topics }, () => resolve());
     });
   }
+}
+
+/**
+ * Yields the topics that may be empty. Unless a topic has lost its last message since the check `before`, those are
+ * only the topics that were empty then, and the new ones.
+ */
+function* candidates(topics: Machine["topics"], before: Checked | undefined, now: Checked): Iterable<Topic> {
+  if (before?.emptiedVersion === undefined || before.emptiedVersion !== now.emptiedVersion) {
+    yield* topics.all();
+    return;
+  }
+  for (const id of idsToCheck(before, now.nextId)) {
+    const topic = topics.byId(id);
+    if (topic !== undefined) yield topic;
+  }
+}
+
+function* idsToCheck({ emptyIds, nextId }: Checked, end: number): Iterable<number> {
+  yield* emptyIds;
+  for (let id = nextId; id < end; id += 1) yield id;
 }

@@ -178,9 +178,14 @@ export class RuleKeeper implements RetentionControl {
       this.#applied = rules;
       this.#measuredAt = new Map(uses.map(({ filter, addedBytes }) => [filter, addedBytes]));
     }
+    const terms = this.#options.terms();
     return {
-      ...this.#limits((topic) => rules.of(topic)),
+      ...this.#limits((topic) => rules.of(topic), terms),
       ruleSet: rules,
+      ordinary: {
+        ageMs: this.#limitsOf({}, undefined, terms).ageMs,
+        ownVersion: () => machine().topics.retentionVersion,
+      },
       isByTopicOnly: isStart && (size > 0 || this.defaults.isAutomatic),
       ruleNow: (id) => {
         const topic = machine().topics.byId(id);

@@ -49,7 +49,6 @@ export interface Topic extends TopicRef, RuledTopic, SectionedTopic {
 
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
 export interface MutableTopic extends Topic {
-  retention: Retention;
   /** It changes only through `Topics.advance`. */
   nextOffset: number;
   newestPosition: number;
@@ -78,6 +77,7 @@ export class Topics {
   });
   readonly #counts: Record<TopicPool, number> = { topics: 0, systemTopics: 0 };
   #nextId = 1;
+  #retentionVersion: object = {};
   #memoryBytes = 0;
   readonly #changed: MutableTopic[] = [];
   readonly #deleted: number[] = [];
@@ -212,6 +212,17 @@ export class Topics {
   advance(topic: MutableTopic, messages: number): void {
     topic.nextOffset += messages;
     if (topic.section) topic.section.published += messages;
+  }
+
+  /** An object that is replaced whenever the own retention of an existing topic changes. It is not replicated. */
+  get retentionVersion(): object {
+    return this.#retentionVersion;
+  }
+
+  /** Changes a topic's own retention. Nothing else may, because the message store relies on `retentionVersion`. */
+  setRetention(topic: MutableTopic, retention: Retention): void {
+    Object.assign(topic, { retention });
+    this.#retentionVersion = {};
   }
 
   /** Creates a topic with a new id. The name must be valid and unused. */

@@ -303,8 +303,7 @@ export class Reclaimer {
     for (const [topicId, trim] of trims) {
       const { state } = trim;
       if (trim.floor > state.floor) usage.outdate(state, trim.floor);
-      state.messages -= trim.messages;
-      state.bytes -= trim.bytes;
+      table.subtract(state, trim.bytes, trim.messages);
       table.setOldest(state, trim.firstPosition, trim.firstTimestampMs);
       table.setFloor(state, trim.floor, qos0Trimmed.has(topicId));
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);

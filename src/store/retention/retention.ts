@@ -227,10 +227,9 @@ export class RetentionRound implements RetentionOutcome {
     const large: StoredTopicState[] = [];
     let hasRules = false;
     let changedFrom = Number.POSITIVE_INFINITY;
-    const { ruleSet, isForRules } = this.#policy;
-    const skipsOrdinary = isForRules && ruleSet !== undefined && ruleSet === table.ruleSet;
-    table.ruleSet = undefined;
-    for (const state of [...(skipsOrdinary ? table.buckets.configured() : table.states())]) {
+    const { states, assignedBy } = await this.#topicsToCheck();
+    table.assignedBy = undefined;
+    for (const state of states) {
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) {
@@ -246,7 +245,7 @@ export class RetentionRound implements RetentionOutcome {
       if (state.bytes > bytes || state.messages > last) large.push(state);
       else if (state.messages > 0 && state.firstTimestampMs < this.#policy.cutoffOf(ageMs)) old.push(state);
     }
-    table.ruleSet = ruleSet;
+    table.assignedBy = assignedBy;
     usage.outdateFrom(changedFrom);
     const shouldTrim: TrimPredicate = (portion, { state, bytes, messages }) => {
       // Look up the topic's retention limits again instead of caching them. Retention may process every topic
@@ -268,6 +267,25 @@ export class RetentionRound implements RetentionOutcome {
     // modifying them.
     this.#due = new Map(this.plan.trims);
     return hasRules;
+  }
+
+  /**
+   * Returns the topics whose limits this round must look up, and what all accounts are based on afterwards. An
+   * ordinary topic stays ordinary until a rule or some topic's own retention changes, and only its age can make it due.
+   */
+  async #topicsToCheck(): Promise<{ states: StoredTopicState[]; assignedBy: TopicTable["assignedBy"] }> {
+    const { table } = this.#segments;
+    const { ruleSet, isForRules, ordinary } = this.#policy;
+    const { assignedBy, buckets } = table;
+    const ownVersion = ordinary?.ownVersion();
+    if (ruleSet !== undefined && ruleSet === assignedBy?.ruleSet) {
+      if (isForRules) return { states: [...buckets.configured()], assignedBy };
+      if (ordinary !== undefined && ownVersion === assignedBy.ownVersion) {
+        const cutoffMs = this.#policy.cutoffOf(ordinary.ageMs);
+        return { states: await buckets.configuredOrOlder(this.#scheduler, cutoffMs), assignedBy };
+      }
+    }
+    return { states: [...table.states()], assignedBy: { ruleSet, ownVersion } };
   }
 
   /**

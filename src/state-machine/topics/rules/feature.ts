@@ -36,6 +36,7 @@ interface TopicQueries {
     | "noteWrittenAt"
     | "publishedUnder"
     | "nextId"
+    | "retentionVersion"
   > & {
     byName(name: string): Topic | undefined;
     byId(id: number): Topic | undefined;

@@ -113,10 +113,11 @@ export function applyUpdate(state: State, command: UpdateTopicCommand): CommandR
   if (topic === undefined) return { kind: "failed", code: "topic_not_found" };
   const { ageMs, bytes } = command.retention;
   if (ageMs === 0 || bytes === 0) return BAD_RETENTION;
-  topic.retention = retentionOf(
+  const retention = retentionOf(
     ageMs === undefined ? topic.retention.ageMs : (ageMs ?? undefined),
     bytes === undefined ? topic.retention.bytes : (bytes ?? undefined),
   );
+  state.topics.setRetention(topic, retention);
   markNamed(state, topic);
   state.topics.touch(topic);
   return DONE;

@@ -97,6 +97,20 @@ export class TopicBuckets<State extends Summarized> {
       if (bucket.configured !== 0) yield* this.#statesIn(bucket, bucket.configured);
   }
 
+  /**
+   * Returns the topics that `configured` yields, and those in the ordinary account that may have a message from
+   * before `cutoffMs`.
+   */
+  async configuredOrOlder(scheduler: Scheduler, cutoffMs: number): Promise<State[]> {
+    const states: State[] = [];
+    const visit = (bucket: Bucket): void => {
+      const mask = this.#oldestIn(bucket) < cutoffMs ? bucket.members : bucket.configured;
+      if (mask !== 0) states.push(...this.#statesIn(bucket, mask));
+    };
+    await scheduler.each(this.#buckets.values(), visit, BUCKET_IDS);
+    return states;
+  }
+
   /** Returns the timestamp of the oldest message in the ordinary account, or Infinity if there is none. */
   async oldestMs(scheduler: Scheduler): Promise<number> {
     let oldestMs = Number.POSITIVE_INFINITY;

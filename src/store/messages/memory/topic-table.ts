@@ -68,8 +68,10 @@ export class TopicTable {
   readonly qos0: Qos0Runs;
   readonly #states = new Map<number, StoredTopicState>();
   readonly buckets = new TopicBuckets(this.#states);
-  /** The `RetentionLimits.ruleSet` by which all topics were last assigned to accounts, if it is known. */
-  ruleSet: object | undefined;
+  /** The `ruleSet` and `ownVersion` of the limits by which all topics were last assigned to accounts, if known. */
+  assignedBy: { readonly ruleSet: object | undefined; readonly ownVersion: object | undefined } | undefined;
+  /** See `ReadableStore.emptiedVersion`. */
+  emptiedVersion: object = {};
   readonly #resolve: (topicId: number) => TopicRef | undefined;
   #floorMax = 0;
   #version = 0;
@@ -303,6 +305,7 @@ export class TopicTable {
       if (state !== undefined) this.#count(state, recent, at);
     }
     recent.linkToDisk();
+    this.emptiedVersion = {};
     this.#version += 1;
   }
 
@@ -321,6 +324,13 @@ export class TopicTable {
     this.#version += 1;
   }
 
+  /** Takes removed messages out of a topic's counts. The caller must record its new oldest message. */
+  subtract(state: StoredTopicState, bytes: number, messages: number): void {
+    state.bytes -= bytes;
+    state.messages -= messages;
+    if (messages > 0 && state.messages <= 0) this.emptiedVersion = {};
+  }
+
   /**
    * Lowers a topic's counts of payload bytes and messages after compaction has dropped QoS 0 messages or
    * erased dead letters' payloads. Do not include messages that retention had already removed.
@@ -328,8 +338,7 @@ export class TopicTable {
   shrink(topicId: number, bytes: number, messages = 0): void {
     const state = this.#states.get(topicId);
     if (state === undefined) return;
-    state.bytes -= bytes;
-    state.messages -= messages;
+    this.subtract(state, bytes, messages);
     // If the topic still has messages, `firstPosition` may now refer to a removed one. Retention corrects it
     // when it next runs.
     if (state.messages === 0) this.setOldest(state, 0, state.firstTimestampMs);
