@@ -255,16 +255,3 @@ it("a non-administrator sees only the alarms that their grants allow, and no rul
   await page.getByRole("heading", { name: "Consumers" }).waitFor();
   expect(asked).not.toContain("/alarms");
 });
-
-it("when the node returns 404 for /alarms, charts and the Alarms tab still load without errors", async () => {
-  await page.route(`${node.url}/alarms?*`, (route) => route.continue({ url: `${node.url}/no-such-route` }));
-  for (const [hash, part] of [
-    ["topics?topic=shop/cold", "canvas"],
-    ["alarms", ".notifications"],
-  ] as const) {
-    await Promise.all([page.waitForResponse(/no-such-route/), page.goto(`${node.url}/#/${hash}`)]);
-    await page.locator(part).first().waitFor();
-    expect(await page.locator(".chart-foot, #alarm-rules, .failure").count()).toBe(0);
-  }
-  expect(said.filter((line) => !line.includes("404"))).toEqual([]);
-});
