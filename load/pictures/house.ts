@@ -9,7 +9,7 @@ import { type Account, Administrator, basic } from "../lib/accounts.js";
 import type { Pulled } from "../lib/consumer-api.js";
 import { type Server, startServer } from "../lib/server.js";
 import { delay, seededRandom } from "../lib/support.js";
-import { CAMERA, DEAD, readingsAt, zigbee } from "./devices.js";
+import { CAMERA, DEAD, METER, readingsAt, zigbee } from "./devices.js";
 import { publish, writePast } from "./past.js";
 
 /** The names of the topics, clients and consumers that the screenshots show. */
@@ -104,6 +104,7 @@ export class House {
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);
     for (const [name, rule] of Object.entries(ALARM_RULES)) await this.#ask("PUT", `/alarms/${name}`, rule);
+    await this.#ask("PUT", `/schemas?filter=${METER}`, { type: "object", required: ["ENERGY"] });
     await once(this.#endpoint.listen(0, "127.0.0.1"), "listening");
     const to = `http://127.0.0.1:${(this.#endpoint.address() as AddressInfo).port}/hook`;
     await this.#ask("PUT", "/consumers/doorbell", { filters: [zigbee("Hall door")], to });
@@ -126,10 +127,11 @@ export class House {
     await delay(STEPS_A_ROUND * STEP_MS);
   }
 
-  /** Adds a user, client, topic, consumer, bridge and rule whose names have 60 characters. */
+  /** Adds a user, client, topic, consumer, bridge, rule and schema whose names have 60 characters. */
   async addLongNames(): Promise<void> {
     await this.#addWork(LONG);
     await this.#ask("PUT", `/alarms/${long("rule")}`, { filter: LONG.sensor, when: `${LONG.field} >= 0` });
+    await this.#ask("PUT", `/schemas?filter=${LONG.sensor}`, { type: "object" });
     const gateway = await this.#addDevices(LONG, await this.#addUser(long("user")));
     await publish(gateway, [LONG.lamp, long("ON").repeat(3)]);
     this.#every((step) => publish(gateway, [LONG.sensor, { [LONG.field]: step % 17, note: long("text") }]));

@@ -51,10 +51,14 @@ export class AdminPage {
     await this.page.goto(`${this.node.url}/#/${view}`);
   }
 
-  /** Taps a button once. It waits after the previous tap, because the dashboard lets a double tap act only once. */
-  async tap(name: string | RegExp): Promise<void> {
+  tap(name: string | RegExp): Promise<void> {
+    return this.tapOn(this.page.getByRole("button", { name, exact: true }).first());
+  }
+
+  /** Taps a control once. It waits after the previous tap, because the dashboard lets a double tap act only once. */
+  async tapOn(control: Locator): Promise<void> {
     await this.#doubleTapOver;
-    await this.page.getByRole("button", { name, exact: true }).first().tap();
+    await control.tap();
     this.#doubleTapOver = delay(DOUBLE_TAP_MS);
   }
 

@@ -42,8 +42,10 @@ async function openPage({ origin }: Site) {
   return { run, warnings: () => said.filter((line) => line.startsWith("Jangada:")) };
 }
 
+/** Each client has its own `fetch`, because clients with the same credentials and `fetch` share one connection. */
 const subscribeTo = (count: number): string => `globalThis.streams = await Promise.all(
-  Array.from({ length: ${count} }, (_, nth) => new Jangada(node).subscribe("t/" + nth, { isShared: false })));`;
+  Array.from({ length: ${count} }, (_, nth) =>
+    new Jangada(node, { fetch: (...args) => fetch(...args) }).subscribe("t/" + nth, { isShared: false })));`;
 
 it.each([
   ["a publish", `new Jangada(node).publish("t", "x")`],
@@ -53,7 +55,7 @@ it.each([
   await run(subscribeTo(6));
   expect(warnings()).toEqual([]);
   await run(`globalThis.waiting = ${call};`);
-  await expect.poll(warnings).toEqual([expect.stringMatching(/six HTTP\/1.1 connections.*one subscription/)]);
+  await expect.poll(warnings).toEqual([expect.stringMatching(/six HTTP\/1.1 connections.*one token/)]);
   expect(await run(`await streams[0].close(); await waiting; return "done";`)).toBe("done");
 });
 

@@ -129,7 +129,7 @@ it("retention rules can be added, edited and removed, and a change that deletes 
   await page.getByLabel("Topic or filter").fill("zigbee2mqtt/Office lamp");
   await page.getByLabel("Age", { exact: true }).fill("1M");
   await press("Save");
-  await expect.poll(() => textOf("dialog [role=alert]")).toContain("age: 1M");
+  await expect.poll(() => textOf("dialog [role=alert]")).toContain("Age: 1M");
   await page.getByLabel("Age", { exact: true }).fill("1d");
   await press("Save");
   await expect

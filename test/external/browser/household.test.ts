@@ -25,7 +25,7 @@ class User {
     const control = ((await dialog.count()) > 0 ? dialog : page).getByRole(role, { name, exact: true });
     const hasFocus = (): Promise<boolean> => control.and(page.locator(":focus")).isVisible();
     if (text === undefined || !(await hasFocus())) this.clicks += 1;
-    if (!this.#hasKeyboardOnly) await control.tap();
+    if (!this.#hasKeyboardOnly) await this.#ui.tapOn(control);
     for (let tabs = 0; this.#hasKeyboardOnly && !(await hasFocus()); tabs += 1) {
       expect(tabs, name).toBeLessThan(TABS_MAX);
       await page.keyboard.press("Tab");
