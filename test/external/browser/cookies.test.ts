@@ -72,7 +72,8 @@ it("when tabs share a connection, losing access to a topic ends only the subscri
 
   // Publish while the stream reconnects, before this subscription has received any message to resume from.
   let published: Promise<void> | undefined;
-  await browser().route(/\/streams$/, async (route) => {
+  // It reconnects alone or with the tab's other subscription, depending on their timing.
+  await browser().route(/\/stream(\?topic=a%2Fall|s$)/, async (route) => {
     published ??= publish("a/all");
     await published;
     await route.continue();
