@@ -4,7 +4,7 @@ import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { node, PROGRAM, problem, run } from "./support.js";
+import { json, node, PROGRAM, problem, run } from "./support.js";
 
 async function broker(settings: Partial<ServeConfig> = {}): Promise<TestNode> {
   const started = await startTestNode(settings);
@@ -54,7 +54,10 @@ it.each([
 );
 
 it("sub for $SYS topics reports an error when a proxy does not forward WebSocket connections", async () => {
-  const proxy = await node((_, response) => problem(response, 404, "not_found", "no such path"));
+  const proxy = await node(({ url }, response) => {
+    if (url === "/broker/node") json(response, 200, { sysIntervalMs: 10_000 });
+    else problem(response, 404, "not_found", "no such path");
+  });
   const { code, stderr } = await run([
     "sub",
     "$SYS/#",
