@@ -6,19 +6,19 @@
  * - `DEB`: a package that is already built.
  * - `DEBIAN_TREE`: a root file system made by `debootstrap --variant=minbase`.
  * - `SYSTEMD_TREE`: the same, plus the packages listed in `WITH_SYSTEMD` below.
- * - `OLD_BUILD`: a built checkout of 4d5b3ab, the last release that had no .deb.
  * - `RELEASED_DEBS`: a folder with the packages of earlier releases, under their usual names.
  */
-import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { RELEASES } from "../../../load/lib/releases.js";
+import { builtCheckout, RELEASES } from "../../../load/lib/releases.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
 
+/** The last release that had no .deb. */
 const RELEASE_WITHOUT_DEB = "4d5b3ab";
 /** The packages of a machine with systemd. libnss-systemd is included because it makes DynamicUser accounts look real. */
 const WITH_SYSTEMD = "systemd systemd-sysv libnss-systemd dbus sudo man-db zsh fish";
@@ -31,7 +31,6 @@ const folder = temporaryDirectory("deb");
 const { env } = process;
 const minimalTree = env["DEBIAN_TREE"] ?? join(folder, "minimal");
 const systemdTree = env["SYSTEMD_TREE"] ?? join(folder, "systemd");
-const oldBuild = env["OLD_BUILD"] ?? join(folder, "old");
 let deb = env["DEB"] ?? "";
 let machine: Machine;
 
@@ -45,12 +44,6 @@ beforeAll(async () => {
     await onHost("cp", "-a", minimalTree, systemdTree);
     const install = `apt-get update && apt-get install --yes --no-install-recommends ${WITH_SYSTEMD}`;
     await onHost("chroot", systemdTree, "sh", "-c", install);
-  }
-  if (!existsSync(oldBuild)) {
-    mkdirSync(oldBuild);
-    await onHost("sh", "-c", `git archive ${RELEASE_WITHOUT_DEB} | tar -x -C "$0"`, oldBuild);
-    symlinkSync(resolve("node_modules"), join(oldBuild, "node_modules"));
-    await onHost("npm", "run", "build", "--prefix", oldBuild);
   }
 });
 afterAll(() => removeDirectory(folder));
@@ -417,6 +410,7 @@ describe("a machine that runs a release without a .deb, installed as its manual 
   let before: unknown;
 
   it("stores its data in a directory that only root can read", async () => {
+    const oldBuild = await builtCheckout(RELEASE_WITHOUT_DEB);
     await copyProgram(oldBuild, "opt/jangada");
     cpSync(
       join(oldBuild, "docs/recipes/jangada.service"),
