@@ -4,6 +4,7 @@
  * they count towards the limit but are never stored.
  */
 import { afterAll, afterEach, beforeEach, describe, expect, vi } from "vitest";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { NO_LIMITS } from "../../../src/base/access/model.js";
 import { Permissions } from "../../../src/base/access/permissions.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -26,6 +27,7 @@ const LIMITED = new Permissions(["#"], ["#"], { ...NO_LIMITS, publishesPerSecond
 const FILLER = bytes("00 07 '$filler' 00");
 const BACKLOG = 5;
 const { frame, resume } = Client.prototype;
+const { warn } = RateLimitedLog.prototype;
 
 /** For each client of the running suite, whether the rate limit has delayed one of its publishes. */
 const throttled = new Map<Client, boolean>();
@@ -55,6 +57,11 @@ function addBacklog(client: Client): void {
 
 beforeEach(() => {
   vi.spyOn(Gate.prototype, "permissionsOf").mockReturnValue(LIMITED);
+  // A warning about a refused filler would start a timer, which the tests of keep-alive would take for theirs.
+  vi.spyOn(RateLimitedLog.prototype, "warn").mockImplementation(function (this: RateLimitedLog, ...warning) {
+    const [, facts] = warning;
+    if (!Object.values(facts).includes("$filler")) warn.apply(this, warning);
+  });
   vi.spyOn(Client.prototype, "resume").mockImplementation(function (this: Client, session) {
     resume.call(this, session);
     addBacklog(this);

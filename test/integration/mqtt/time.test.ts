@@ -94,6 +94,7 @@ it("a few bytes of an incomplete packet do not reset the keep-alive timer", asyn
 
 it("a keep-alive of 0 disables the timeout", async () => {
   const client = await RawClient.connected(server.port, "patient", 0);
+  expect(clock.nextTimerMs).toBeNull();
   clock.advance(1_000_000_000);
   await client.expectNothing();
   client.send("c0 00");
