@@ -139,13 +139,12 @@ export class Scheduler {
    * Calls `visit` for each item, and yields when that is due. Raise `itemsPerCheck` if a visit costs less than
    * reading the clock.
    */
-  async each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown, itemsPerCheck = 1): Promise<void> {
-    let count = 0;
-    for (const item of items) {
+  each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown, itemsPerCheck = 1): Promise<void> {
+    const visitAndContinue = (item: Item): boolean => {
       visit(item);
-      count += 1;
-      if (count % itemsPerCheck === 0 && this.isDue()) await this.nextTurn();
-    }
+      return false;
+    };
+    return this.until(items, visitAndContinue, itemsPerCheck);
   }
 
   /** Does the same as `each`, but stops as soon as `visit` returns true. */

@@ -9,12 +9,15 @@ export function compareStrings(one: string, other: string): number {
   return one < other ? -1 : Number(one !== other);
 }
 
-/** It costs 8 to 16 bytes an item. Items that compare as equal count as the same item. */
+/** A sorted set, which costs 8 to 16 bytes an item. Items that compare as equal count as the same item. */
 export class SortedSet<Item> {
   readonly #order: (one: Item, other: Item) => number;
   /** The items in order, split into arrays. No array is empty. */
   readonly #runs: Item[][] = [];
-  /** The arrays that a snapshot may still read. They are copied before they are changed. */
+  /**
+   * The arrays of `#runs` that an iterator from `snapshot()` may still be reading. `add` and `remove` change a copy
+   * of such an array, so that the iterator does not see the change.
+   */
   #shared: WeakSet<readonly Item[]> | null = null;
 
   /** An item's place in `order` must not change while the item is in the set. */
@@ -55,7 +58,10 @@ export class SortedSet<Item> {
     return itemsOf([...this.#runs]);
   }
 
-  /** Returns the array and the index in it of the first item for which `isPast` is true, or the end of the last. */
+  /**
+   * Finds the first item for which `isPast` is true, by binary search. It is `#runs[at][place]`. If there is none,
+   * the result points just past the last item.
+   */
   #first(isPast: (item: Item) => boolean): { at: number; place: number } {
     const found = firstIndex(this.#runs, (run) => isPast(run[run.length - 1] as Item));
     const at = Math.max(0, Math.min(found, this.#runs.length - 1));

@@ -140,7 +140,10 @@ export interface ReadableStore extends PageStore {
 
   stats(topicId: number): TopicStats;
 
-  /** An object that is replaced whenever a topic loses its last message, other than by `forget`. */
+  /**
+   * A marker that becomes a new object whenever a topic loses its last message, other than by `forget`. While it is
+   * the same object, a caller knows that no further topic has become empty.
+   */
   readonly emptiedVersion?: object | undefined;
 
   /** Visits the topics with a positive value that the search wants, and a few others. */

@@ -214,7 +214,10 @@ export class Topics {
     if (topic.section) topic.section.published += messages;
   }
 
-  /** An object that is replaced whenever the own retention of an existing topic changes. It is not replicated. */
+  /**
+   * A marker that becomes a new object whenever `setRetention` changes a topic's settings. Retention compares it with
+   * the one from its last round, to know whether it must read every topic's settings again. It is not replicated.
+   */
   get retentionVersion(): object {
     return this.#retentionVersion;
   }

@@ -8,6 +8,7 @@ import { randomUUID } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { compareStrings } from "../../../../common/sorted-set.js";
 import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.js";
@@ -44,7 +45,7 @@ const CACHE_MS = 60_000;
 const CACHED_MAX = 8;
 
 function inOrder(one: RankedRow, other: RankedRow): number {
-  return other.value - one.value || (one.key > other.key ? 1 : -Number(one.key < other.key));
+  return other.value - one.value || compareStrings(one.key, other.key);
 }
 
 // Response schemas for message rates and subscriber lag, which several list routes return and can sort by.

@@ -1,6 +1,7 @@
 /**
- * Finds the numbered leaves with the highest bounds without examining all of them. Each node has the highest
- * bound of its children. A change only marks the nodes above it as outdated, and the next search recomputes those.
+ * A tree for finding the largest topics without examining all of them. A leaf stands for a bucket of topics, and has
+ * an upper bound on their sizes. Each branch has the highest bound of its children, so a search can skip it whole.
+ * A change only marks the branches above it as outdated, and the next search recomputes those.
  */
 
 import { Heap } from "../../../state-machine/heap.js";
@@ -10,7 +11,10 @@ const CHILDREN_MAX = 8;
 /** The number of levels of nodes, which is enough for leaves with numbers below 2 ** 27. */
 const LEVELS = 9;
 
-/** An upper bound on the rank of some topics: none has a higher value, or the same and an earlier name. */
+/**
+ * An upper bound for a group of topics, in a list that is sorted by a size (`value`), largest first, and then by name.
+ * No topic of the group comes before a topic with this size and name.
+ */
 export class Bound {
   value = 0;
   name = "";
@@ -22,12 +26,13 @@ export class Bound {
   }
 }
 
+/** A leaf or branch of the tree, with a bound for each size by which topics can be sorted. */
 export class Bounded implements Record<SizeFigure, Bound> {
   messages = new Bound();
   bytes = new Bound();
   parent: Branch | null = null;
 
-  /** Must be called after a bound has changed. */
+  /** Marks the branches above this node as outdated. Call it after changing a bound, or a search may miss the node. */
   changed(): void {
     for (let node = this.parent; node?.isOutdated === false; node = node.parent) node.isOutdated = true;
   }
@@ -51,7 +56,10 @@ class Branch extends Bounded {
   }
 }
 
-/** A node that a search has yet to visit, with the bound that it had when the search found it. */
+/**
+ * An entry in a search's queue of nodes to visit. It has a copy of the node's bound, because a bound that changed
+ * during the search would corrupt the order of the heap.
+ */
 interface Candidate extends Readonly<Pick<Bound, "value" | "name">> {
   readonly node: Bounded;
   place: number;

@@ -74,7 +74,7 @@ export class TopicBuckets<State extends Summarized> {
     if (bucket === undefined) return;
     bucket.messages.include(messages, ref.name);
     bucket.bytes.include(bytes, ref.name);
-    if (bucket.parent?.isOutdated === false) bucket.changed();
+    bucket.changed();
   }
 
   /** Reports that a topic's oldest message is another one now. */

@@ -68,7 +68,10 @@ export class TopicTable {
   readonly qos0: Qos0Runs;
   readonly #states = new Map<number, StoredTopicState>();
   readonly buckets = new TopicBuckets(this.#states);
-  /** The `ruleSet` and `ownVersion` of the limits by which all topics were last assigned to accounts, if known. */
+  /**
+   * Identifies the retention rules (`ruleSet`) and per-topic settings (`ownVersion`) that were in force when retention
+   * last examined every topic. While both are unchanged, it can skip most topics. It is `undefined` during a pass.
+   */
   assignedBy: { readonly ruleSet: object | undefined; readonly ownVersion: object | undefined } | undefined;
   /** See `ReadableStore.emptiedVersion`. */
   emptiedVersion: object = {};
