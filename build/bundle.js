@@ -1,10 +1,10 @@
 /** Bundles the program with its libraries: it starts in half the time that a thousand modules take, and users install none of them. */
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { bundledFiles } from "./bundled.js";
-import { manifestOf, ROOT, writeText } from "./files.js";
+import { filesIn, manifestOf, ROOT, writeText } from "./files.js";
 
 /**
  * Libraries that the program never calls, and would parse at each start. Only the Raft package's controller needs rxjs, and its file is loaded
@@ -145,11 +145,37 @@ export async function bundleHost(stage) {
 }
 
 /**
+ * Bundles the client's modules into its entry points, and one file with the code that they share. Node and a page
+ * without a bundler then load two files instead of a hundred. An app's bundler still drops what the app does not use.
+ * @type {(stage: string) => Promise<void>}
+ */
+export async function bundleClient(stage) {
+  const client = join(stage, "client");
+  await bundleFollowStream(stage);
+  const { metafile } = await build({
+    absWorkingDir: client,
+    entryPoints: ["index.js", "react.js"],
+    outdir: ".",
+    allowOverwrite: true,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    target: "es2022",
+    packages: "external",
+    metafile: true,
+    logLevel: "warning",
+  });
+  const bundles = new Set([...Object.keys(metafile.outputs), "follow-stream.js"]);
+  for (const file of filesIn(client))
+    if (file.endsWith(".js") && !bundles.has(file)) rmSync(join(client, file));
+}
+
+/**
  * Replaces the module `jangada/follow` with one file without imports, which a page can load without a bundler
  * or an import map. A node serves a copy of it.
  * @type {(stage: string) => Promise<void>}
  */
-export async function bundleFollowStream(stage) {
+async function bundleFollowStream(stage) {
   const file = join(stage, "client", "follow-stream.js");
   const licence = readFileSync(join(ROOT, "node_modules", "eventsource-parser", "LICENSE"), "utf8");
   await build({

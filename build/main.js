@@ -46,7 +46,7 @@ async function run(...args) {
 /** @type {(sources: string) => Promise<void>} */
 async function build(sources) {
   if (!existsSync(TSC)) throw new Error('the build tools are missing: run "npm ci" first');
-  const { bundle, bundleFollowStream, bundleHost } = await import("./bundle.js");
+  const { bundle, bundleClient, bundleHost } = await import("./bundle.js");
   removeExpired(ROOT, (name) => name.startsWith(STAGE_PREFIX));
   const stage = mkdtempSync(join(ROOT, STAGE_PREFIX));
   process.on("exit", () => rmSync(stage, { recursive: true, force: true, maxRetries: 3 }));
@@ -56,7 +56,7 @@ async function build(sources) {
   await run(TSC, "-p", "clients/js", "--outDir", join(stage, "client"));
   await run(TSC, "--noCheck", "-p", "src/embed", "--outDir", join(stage, "types"));
   await run(join(stage, "clients", "assemble.js"));
-  await bundleFollowStream(stage);
+  await bundleClient(stage);
   await bundleHost(stage);
   const program = join(stage, "bundle");
   const libraries = bundledPackages(await bundle(stage, program));

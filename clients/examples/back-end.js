@@ -68,9 +68,7 @@ export function file(url) {
 /** Returns the routes that serve the client library's modules individually, for a page without a bundler. */
 export function clientModules() {
   const folder = new URL(".", import.meta.resolve("jangada"));
-  const names = readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".js"))
-    .map((name) => name.replaceAll("\\", "/"));
+  const names = readdirSync(folder).filter((name) => name.endsWith(".js"));
   return {
     "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
     ...Object.fromEntries(names.map((name) => [`GET /jangada/${name}`, file(new URL(name, folder))])),

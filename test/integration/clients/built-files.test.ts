@@ -1,5 +1,7 @@
-/** Tests the built file of the client that the manual tells apps to copy or to load from a node. */
+/** Tests the built files of the client, which apps copy, serve or load from a node. */
+import { readdirSync } from "node:fs";
 import { expect, it } from "vitest";
+import { builtFile } from "../../../load/lib/paths.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
@@ -9,4 +11,14 @@ it("dist/client/follow-stream.js imports no other file, and a node serves it", a
   expect(text).not.toMatch(/\b(?:from|import)\s*\(?"/);
   const { url } = await autoClose(startTestNode());
   expect(await (await fetch(`${url}/assets/follow-stream.js`)).text()).toBe(text);
+});
+
+it("the client's code is its entry points and one shared file, none of them in a subfolder", () => {
+  const files = readdirSync(builtFile("client"), { recursive: true, encoding: "utf8" });
+  expect(files.filter((file) => file.endsWith(".js")).sort()).toEqual([
+    expect.stringMatching(/^chunk-\w+\.js$/),
+    "follow-stream.js",
+    "index.js",
+    "react.js",
+  ]);
 });

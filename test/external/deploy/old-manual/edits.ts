@@ -62,13 +62,6 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     { time: "2030-03-31T00:00:00.000+00:00", increase: "2.47533632287" },
     { time: "2030-04-01T00:00:00.000+01:00", increase: "0.01793721973" },`,
   },
-  {
-    // The chat and the thermostats serve the client's modules, which are now in subfolders.
-    row: /dist\/client.*subfolders/,
-    file: "clients/examples/back-end.js",
-    from: "readdirSync(folder)",
-    to: "readdirSync(folder, { recursive: true })",
-  },
 ];
 
 /** What only the release's tests need in order to run here. None of these may change what a test expects. */
