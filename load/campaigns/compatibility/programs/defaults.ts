@@ -159,7 +159,8 @@ async function crashWithoutSync(stage: Stage): Promise<Count[]> {
     good("retries that get the old id, of 1", Number(retry.id === id)),
     good("updates of the old version, of 1", updated),
     good("read after the old id, of 1", resumed),
-    good("old jobs acknowledged, of 1", acknowledged),
+    // After a power cut, which looks like a kill, an old receipt could acknowledge another job.
+    bad("old receipts accepted, of 1", acknowledged, { required: 0 }),
   ];
 }
 

@@ -1,6 +1,5 @@
 /** Back ends that publish with the JavaScript client. */
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import type { Jangada } from "../../../../clients/js/src/index.js";
 import type { Address } from "../../../lib/server.js";
 import { delay } from "../../../lib/support.js";
@@ -115,7 +114,10 @@ function publishNumbers(client: Jangada, topic: string, count: number): Promise<
   return succeeded(times(count, (index) => client.publish(topic, String(index))));
 }
 
-/** Returns a function that publishes as a user, through one client whose token function reads the current session. */
+/**
+ * Returns a function that publishes as a user, through one shared client. It applies the upgrade step of 2.0: each
+ * user's calls go through `as`, so that they do not wait for those of other users.
+ */
 async function sharedClient(
   stage: Stage,
   http: Address,
@@ -123,10 +125,9 @@ async function sharedClient(
 ): Promise<(user: string, timeoutMs?: number) => Promise<unknown>> {
   const tokens = new Map<string, string>();
   for (const user of loggedIn) tokens.set(user, await sign(user));
-  const session = new AsyncLocalStorage<string | undefined>();
-  const client = stage.client(http, {
-    token: () => session.getStore() ?? Promise.reject(new Error("the session has expired")),
-  });
+  const client = stage.client(http);
   return (user, timeoutMs = 60_000) =>
-    session.run(tokens.get(user), () => client.publish(ROOM, `hello from ${user}`, { timeoutMs }));
+    client
+      .as(() => tokens.get(user) ?? Promise.reject(new Error("the session has expired")))
+      .publish(ROOM, `hello from ${user}`, { timeoutMs });
 }

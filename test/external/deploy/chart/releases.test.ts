@@ -7,9 +7,9 @@ import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Clients, TOPICS } from "../../../../load/campaigns/compose/clients.js";
-import { run } from "../../../../load/campaigns/compose/engine.js";
 import { basic } from "../../../../load/lib/accounts.js";
 import { repositoryRoot } from "../../../../load/lib/paths.js";
+import { builtCheckout } from "../../../../load/lib/releases.js";
 import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
 import { commandsOf } from "../../../integration/docs/doc-commands.js";
 import { parse } from "../../../support/yaml.js";
@@ -25,7 +25,6 @@ const [FIRST_VALUES, TLS_VALUES, MONITOR_VALUES, CLAIM, BACKUP_VALUES] = [
 ].map(([, text]) => parse(text!));
 const [UPGRADE = ""] = commandsOf(PAGE, "Upgrading and uninstalling");
 const [INSTALL = "", SHOW_PASSWORD = "", ADD_DEVICE = "", GRANT = ""] = commandsOf(PAGE, "Installing");
-const COMMIT_OF_1_3_0 = "4dd58367";
 const OLD_IMAGE = { repository: "released", tag: "1.3.0" };
 const KITCHEN = "/topics/house%2Fkitchen/messages";
 const PUBLISH = "pub house/kitchen 'the first reading'";
@@ -33,19 +32,13 @@ const HISTORY = "history house/kitchen --json";
 
 const directory = temporaryDirectory("chart");
 const api = new ControlPlane(directory);
-const oldCheckout = process.env["CHECKOUT_OF_1_3_0"] ?? join(directory, "1.3.0");
+const oldCheckout = await builtCheckout("1.3.0");
 const images = {
   [`${FIRST_VALUES.image.repository}:${JSON.parse(readText("package.json")).version}`]: repositoryRoot(),
   "released:1.3.0": oldCheckout,
 };
 
 const withoutWait = (command: string): string => command.replace(" --wait", "");
-
-async function buildOldRelease(): Promise<void> {
-  if (process.env["CHECKOUT_OF_1_3_0"]) return;
-  const script = `mkdir "$0" && git archive ${COMMIT_OF_1_3_0} | tar -x -C "$0" && ln -s "$PWD/node_modules" "$0" && cd "$0" && npm run build`;
-  await run("sh", ["-c", script, oldCheckout], {}, 600_000);
-}
 
 /** Gives the tests of a `describe` block a namespace, and skips the remaining ones after a failure. */
 function useRelease(namespace: string, family: IpFamily = 4): Release {
@@ -233,7 +226,6 @@ describe.concurrent("a release of 1.3.0", () => {
   const [upgradeWithLimit = "", rollBack = ""] = commandsOf(PAGE, "Rolling back");
 
   step("is upgraded under load, and loses no acknowledged message", async () => {
-    await buildOldRelease();
     release.set({ image: OLD_IMAGE });
     await release.type(INSTALL.replace("packaging", `${oldCheckout}/packaging`));
     await release.jangada(0, PUBLISH);
