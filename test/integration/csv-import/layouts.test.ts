@@ -179,6 +179,16 @@ gas,7.5,${NOON}`;
   ]);
 });
 
+it.each([
+  ["in another order", `last_changed,state,entity_id\n${NOON},heat,hall\n${LATER},unavailable,hall`],
+  ["after row numbers", `,entity_id,state,last_changed\n0,hall,heat,${NOON}\n1,hall,unavailable,${LATER}`],
+])("a CSV import keeps the states of Home Assistant's history with its columns %s", async (_, content) => {
+  expect((await preview(content, "--topic '{entity_id}'")).map(({ value }) => value)).toEqual([
+    { state: "heat" },
+    { state: "unavailable" },
+  ]);
+});
+
 it("a file is decoded with the given --encoding", async () => {
   const content = Buffer.from(`time;Zu\xbfycie\n${NOON};7`, "latin1");
   expect(await preview(content, "--encoding windows-1250")).toMatchObject([{ value: { Zużycie: 7 } }]);

@@ -63,8 +63,9 @@ export function chooseColumns(table: Table, survey: Survey, given: CsvOptions, n
   const isAsked = [...text, ...(field ?? []), ...(given.rename ?? []), ...(given.scale ?? [])].some(
     (flag) => flag === first || flag.startsWith(`${first}=`),
   );
+  const hasOtherValues = all.slice(1).some((column) => isNumeric(column) || text.includes(column.name));
   const isFirstUndecided =
-    !isAsked && !unused.includes(first) && !placeholders.includes(first) && all.slice(1).some(isNumeric);
+    !isAsked && !unused.includes(first) && !placeholders.includes(first) && hasOtherValues;
   if (isFirstUndecided && survey.hasRowNames) unused.push(first);
   const candidates = all.filter(
     ({ name, at }) =>

@@ -159,7 +159,7 @@ export function namesOf(cells: readonly string[]): string[] {
 export const HOME_ASSISTANT_COLUMNS: readonly string[] = ["entity_id", "state", "last_changed"];
 
 export function isHomeAssistant(names: readonly string[]): boolean {
-  return HOME_ASSISTANT_COLUMNS.every((name, at) => names[at] === name);
+  return HOME_ASSISTANT_COLUMNS.every((name) => names.includes(name));
 }
 
 export function separatorName(separator: string): string {

@@ -64,7 +64,9 @@ export class Table {
   async scan(visitor: RowVisitor): Promise<void> {
     const { separator, width, preamble, timeColumns, headerLine } = this.layout;
     const preambleTexts = new Set(preamble.map(({ cells }) => cells.join()));
-    const cellsMin = isHomeAssistant(this.names) ? HOME_ASSISTANT_COLUMNS.length : width;
+    const cellsMin = isHomeAssistant(this.names)
+      ? 1 + this.names.findLastIndex((name) => HOME_ASSISTANT_COLUMNS.includes(name))
+      : width;
     let header = this.layout.names;
     let order: readonly number[] | undefined;
     const ordered = (cells: readonly string[]): readonly string[] =>
