@@ -104,7 +104,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   upgrade: {
     file: "load/campaigns/upgrade/main.js",
     summary: "a rolling upgrade from the last release under load",
-    short: ["--only rollback", "--old 1.0.0 --only leader-first"],
+    short: { test: "test/external/deploy/upgrade.test.ts" },
   },
   compatibility: {
     file: "load/campaigns/compatibility/main.js",
