@@ -1,6 +1,6 @@
 /** Tests splitting a byte stream into MQTT packets. Chunk boundaries must not matter, and a rejected packet must not be buffered. */
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
 import { packet } from "../../integration/mqtt/support/raw-client.js";
@@ -237,4 +237,22 @@ describe("a framer paused between packets", () => {
     framer.resume();
     expect(frames).toEqual([0xe0]);
   });
+});
+
+it("a packet with reserved memory gets its whole buffer only once a sixteenth of it has arrived", () => {
+  const bytes = packet(0x30, Buffer.alloc(4 * 1024 ** 2, 7));
+  const lengths: number[] = [];
+  const framer = new Framer({
+    reservedBytes: bytes.length,
+    header: (_first, length) => length,
+    frame: (_first, _bytes, start, end) => lengths.push(end - start),
+  });
+  const allocate = vi.spyOn(Buffer, "allocUnsafe");
+  onTestFinished(() => allocate.mockRestore());
+  const sizes = (): number[] => allocate.mock.calls.map(([size]) => size);
+  framer.push(bytes.subarray(0, 10));
+  expect(Math.max(...sizes())).toBeLessThan(64 * 1024);
+  for (let at = 10; at < bytes.length; at += 64 * 1024) framer.push(bytes.subarray(at, at + 64 * 1024));
+  expect(lengths).toEqual([4 * 1024 ** 2]);
+  expect(sizes().reduce((sum, size) => sum + size)).toBeLessThan(1.25 * bytes.length);
 });

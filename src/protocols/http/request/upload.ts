@@ -5,6 +5,7 @@
 import type { IncomingMessage } from "node:http";
 import type { FairQueue } from "../../../../common/fair-queue.js";
 import { JangadaError } from "../../../base/errors.js";
+import { mayAllocateWhole } from "../../../base/limits/announced-length.js";
 import type { Meters } from "../../../services/overview/statistics/meters.js";
 import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.js";
 import {
@@ -99,9 +100,9 @@ export class Upload implements BufferOwner, TransferOwner {
     if (neededBytes > this.#buffer.length) {
       const doubled = Math.min(length ?? bytesMax, Math.max(neededBytes, 2 * this.#buffer.length));
       if (!this.#reserve(length ?? doubled, length ?? bytesMax)) request.pause();
-      const larger = Buffer.allocUnsafeSlow(
-        length !== undefined && this.#transfer.bytes > 0 ? length : doubled,
-      );
+      const isWhole =
+        length !== undefined && this.#transfer.bytes > 0 && mayAllocateWhole(length, neededBytes);
+      const larger = Buffer.allocUnsafeSlow(isWhole ? length : doubled);
       this.#buffer.copy(larger, 0, 0, this.#length);
       this.#buffer = larger;
     }

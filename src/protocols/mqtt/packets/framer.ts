@@ -1,8 +1,10 @@
 /**
  * Splits a connection's byte stream into packets (MQTT 3.1.1, 2.2). A packet within one chunk is passed on as
  * a range of that chunk, without a copy. A packet that spans chunks is reassembled in a buffer that grows
- * with the bytes received. It takes the length that the header claims only if the handler has reserved that memory.
+ * with the bytes received. It takes the length that the header claims only if the handler has reserved that memory,
+ * and a part of the packet has arrived.
  */
+import { mayAllocateWhole } from "../../../base/limits/announced-length.js";
 import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 
@@ -214,9 +216,9 @@ export class Framer {
     let gathered = this.#gathered;
     if (gathered === null || gathered.length < needed) {
       const doubled = Math.min(2 * before, this.#gatheredKept);
-      const larger = Buffer.allocUnsafe(
-        Math.max(needed, GATHER_BYTES, doubled, this.handler.reservedBytes ?? 0),
-      );
+      const { reservedBytes = 0 } = this.handler;
+      const whole = mayAllocateWhole(reservedBytes, needed) ? reservedBytes : 0;
+      const larger = Buffer.allocUnsafe(Math.max(needed, GATHER_BYTES, doubled, whole));
       gathered?.copy(larger, 0, 0, before);
       gathered = larger;
       this.#gathered = larger;
