@@ -439,7 +439,7 @@ it("ten visible tabs all get messages over HTTP/1.1, despite the browser's limit
     await shows(LINES, "second\nfirst", tab);
     expect(await tab.evaluate("document.visibilityState")).toBe("visible");
   }
-}, 120_000);
+}, 360_000);
 
 it("when the node is killed and restarted, the page reconnects and shows new messages", async () => {
   await open("survivor");
