@@ -1,6 +1,9 @@
-/** Decides when the buffer for a packet or a request body gets the whole length that its header announces. */
+/**
+ * Limits the memory that a client can make the node allocate by announcing a large message, in an HTTP
+ * `Content-Length` or an MQTT Remaining Length, without sending it.
+ */
 
-/** A buffer is at most this many times as large as the data that has arrived. */
+/** The node allocates the announced length only if that is at most this many times the bytes received so far. */
 const LENGTH_PER_RECEIVED_MAX = 16;
 
 /**
