@@ -15,7 +15,9 @@ const PAGES = [
   ...pagesUnder("docs").filter((page) => !MAY_MENTION.test(page)),
 ];
 
-const NUMBERS = ["0.1.0", ...RELEASES.keys()].join("|").replaceAll(".", "\\.");
+const { version: PRESENT } = JSON.parse(readText("package.json"));
+const EARLIER = ["0.1.0", ...RELEASES.keys()].filter((release) => release !== PRESENT);
+const NUMBERS = EARLIER.join("|").replaceAll(".", "\\.");
 const OLD_RELEASE = [
   "cluster version (is )?(below |above )?\\d",
   "\\b(old|older|earlier) (release|build|node|client)s?\\b",

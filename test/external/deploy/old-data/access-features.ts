@@ -16,7 +16,7 @@ async function addWriter(site: Site, name: string, password?: string): Promise<A
 
 function addIssuer(site: Site, name: string, more: object): Promise<unknown> {
   const keys = [{ kty: "oct", k: KEY.toString("base64url") }];
-  const settings = { audience: "jangada", algorithms: ["HS256"], keys, ...more };
+  const settings = { audience: "jangada", algorithms: ["HS256"], keys, userPrefix: `${name}.`, ...more };
   return site.json("PUT", `/access/issuers?name=${name}`, settings);
 }
 
@@ -135,6 +135,18 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
       return async (site) => {
         expect(await site.as().tryPublish(id, await bearer(id, { grants, jti: "stolen" }))).toBe(401);
         expect(await site.as().tryPublish(id, await bearer(id, { grants, jti: "other" }))).toBe(201);
+      };
+    },
+  },
+  {
+    name: "a revoked certificate",
+    since: 12,
+    async write(site, id) {
+      const certificate = { issuer: `CN=${id}`, serial: "01" };
+      await site.json("POST", "/access/revoked-certificates", { certificates: [certificate] });
+      return async (site) => {
+        const { certificates } = await site.json("GET", "/access/revoked-certificates");
+        expect(certificates).toContainEqual(expect.objectContaining(certificate));
       };
     },
   },

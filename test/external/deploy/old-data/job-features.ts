@@ -88,4 +88,13 @@ export const JOB_FEATURES: readonly StoredFeature[] = [
       };
     },
   },
+  {
+    name: "a consumer that drops jobs when it is full",
+    since: 12,
+    async write(site, id) {
+      await site.json("PUT", `/consumers/${id}`, { filters: [id], whenFull: "drop" });
+      return async (site) =>
+        expect(await site.json("GET", `/consumers/${id}`)).toMatchObject({ whenFull: "drop" });
+    },
+  },
 ];

@@ -170,4 +170,28 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
       };
     },
   },
+  {
+    name: "a shared subscription without workers, with a dead letter and a backlog",
+    since: 12,
+    async write(site, id) {
+      const group = `$share/${id}/${id}`;
+      const query = `?group=${encodeURIComponent(group)}`;
+      const { deadTopic } = await site.json("PUT", `/share${query}`, {});
+      const worker = await site.connect(id, { clean: true, properties: {} });
+      await worker.subscribe(group);
+      await site.publish(id, "rejected");
+      const { messageId = 0 } = await worker.next("publish");
+      worker.send({ cmd: "puback", messageId, reasonCode: 0x80 });
+      await expect.poll(() => site.payloads(deadTopic), SLOWLY).toEqual(["rejected"]);
+      await worker.disconnect();
+      await site.publish(id, "waiting");
+      return async (site) => {
+        const worker = await site.connect(id);
+        await worker.subscribe(group);
+        expect(await worker.take(1)).toEqual(["waiting"]);
+        expect(await site.json("POST", `/share/redrive${query}`)).toEqual({ redriven: 1 });
+        expect(await worker.take(1)).toEqual(["rejected"]);
+      };
+    },
+  },
 ];

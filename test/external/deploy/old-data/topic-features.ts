@@ -124,4 +124,15 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
         expect(await site.json("GET", `/topics/${id}/imported`)).toMatchObject({ readings });
     },
   },
+  {
+    name: "a schema",
+    since: 12,
+    async write(site, id) {
+      await site.json("PUT", `/schemas?filter=${id}`, { type: "number" });
+      return async (site) => {
+        expect(await site.tryPublish(id)).toBe(422);
+        expect(await site.publish(id, "21.5")).toMatchObject({ offset: 0 });
+      };
+    },
+  },
 ];
