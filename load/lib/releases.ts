@@ -13,6 +13,7 @@ export const RELEASES: ReadonlyMap<string, string> = new Map([
   ["1.1.0", "25900700"],
   ["1.2.0", "c60308c5"],
   ["1.3.0", "4dd58367"],
+  ["2.0.0", "e95e7eac"],
 ]);
 
 /** The release from which this build has to upgrade, and whose programs it has to keep working. */

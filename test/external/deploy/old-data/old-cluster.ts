@@ -30,6 +30,7 @@ export const VERSIONS: ReadonlyMap<string, number> = new Map([
   ["1.1.0", 9],
   ["1.2.0", 10],
   ["1.3.0", 11],
+  ["2.0.0", 12],
 ]);
 
 const FEATURES = [...TOPIC_FEATURES, ...MQTT_FEATURES, ...ACCESS_FEATURES, ...JOB_FEATURES];
