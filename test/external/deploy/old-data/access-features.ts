@@ -14,9 +14,11 @@ async function addWriter(site: Site, name: string, password?: string): Promise<A
   return { name, password: password ?? added.password };
 }
 
-function addIssuer(site: Site, name: string, more: object): Promise<unknown> {
+/** Adds an issuer without a user prefix. From cluster version 12 on, several of those must say that they share users. */
+function addIssuer(site: Site, name: string, version: number, more: object): Promise<unknown> {
   const keys = [{ kty: "oct", k: KEY.toString("base64url") }];
-  const settings = { audience: "jangada", algorithms: ["HS256"], keys, userPrefix: `${name}.`, ...more };
+  const sharing = version >= 12 && { sharedUsers: true };
+  const settings = { audience: "jangada", algorithms: ["HS256"], keys, ...sharing, ...more };
   return site.json("PUT", `/access/issuers?name=${name}`, settings);
 }
 
@@ -68,8 +70,8 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   {
     name: "a token issuer",
     since: 5,
-    async write(site, id) {
-      await addIssuer(site, id, { groupsClaim: "groups" });
+    async write(site, id, version) {
+      await addIssuer(site, id, version, { groupsClaim: "groups" });
       await site.json("POST", "/access/grants", { to: `@${id}`, rights: ["write"], filter: id });
       return async (site) => {
         expect(await site.as().tryPublish(id, await bearer(id, { groups: [id] }))).toBe(201);
@@ -102,8 +104,8 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   {
     name: "the session of a token that carries grants",
     since: 10,
-    async write(site, id) {
-      await addIssuer(site, id, { grantsClaim: "grants" });
+    async write(site, id, version) {
+      await addIssuer(site, id, version, { grantsClaim: "grants" });
       const { authorization } = await bearer(id, { grants: [{ right: "read", filter: id }] });
       const user = { name: "token", password: authorization.slice("Bearer ".length) };
       const client = await site.as(user).connect(id);
@@ -128,8 +130,8 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   {
     name: "a revoked token",
     since: 11,
-    async write(site, id) {
-      await addIssuer(site, id, { grantsClaim: "grants" });
+    async write(site, id, version) {
+      await addIssuer(site, id, version, { grantsClaim: "grants" });
       await site.json("POST", "/access/revocations", { issuer: id, id: "stolen" });
       const grants = [{ right: "write", filter: id }];
       return async (site) => {

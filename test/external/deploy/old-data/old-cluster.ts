@@ -90,7 +90,7 @@ export class OldCluster {
       if (since > this.#version) continue;
       const writeFor = async ({ id: memberId }: ClusterNode): Promise<Copy> => {
         const title = `${name}, written ${round}`;
-        const check = await titled(title, write(site, `${round}-${index}-${memberId}`));
+        const check = await titled(title, write(site, `${round}-${index}-${memberId}`, this.#version));
         return { title, memberId, check };
       };
       this.#copies.push(...(await Promise.all(this.cluster.nodes.map(writeFor))));

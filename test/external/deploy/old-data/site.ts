@@ -24,8 +24,11 @@ export interface StoredFeature {
   readonly name: string;
   /** The cluster version of the first release that has the feature. */
   readonly since: number;
-  /** Stores one copy of the feature's data. `id` is unique, and can be used as a name or as a level of a topic. */
-  write(site: Site, id: string): Promise<Check>;
+  /**
+   * Stores one copy of the feature's data. `id` is unique, and can be used as a name or as a level of a topic.
+   * `version` is the cluster version of the release that stores it.
+   */
+  write(site: Site, id: string, version: number): Promise<Check>;
 }
 
 /** A node as its administrator reaches it. The first release has no users, so there is no login. */
