@@ -3,7 +3,7 @@
  * `Content-Length` or an MQTT Remaining Length, without sending it.
  */
 
-/** The node allocates the announced length only if that is at most this many times the bytes received so far. */
+/** A message gets its full-size buffer once 1/16 of it has arrived, so a 16 MiB upload must first send 1 MiB. */
 const LENGTH_PER_RECEIVED_MAX = 16;
 
 /**
