@@ -1,9 +1,9 @@
 /** The test suites. The folder of a file decides its suite, unless it has a suffix. CONTRIBUTING.md has the table. */
 import { fileURLToPath } from "node:url";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
-import { builtModules } from "./test/support/built-modules.js";
-import { SlowestFirst } from "./test/support/slowest-first.js";
-import { PATIENCE_MS } from "./test/support/until.js";
+import { builtModules } from "./test/support/built-modules.ts";
+import { SlowestFirst } from "./test/support/slowest-first.ts";
+import { PATIENCE_MS } from "./test/support/until.ts";
 
 /** Tests allocate a lot and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
 const V8_FLAGS = [

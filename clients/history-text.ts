@@ -1,8 +1,8 @@
 /** Describes how much history a node has and how long its space lasts, for the dashboard and the CLI. */
 
-import { formatBytes, formatNumber, formatSpan } from "../common/format.js";
-import { DAY_MS } from "../common/units.js";
-import type { HistorySize } from "./js/src/wire.js";
+import { formatBytes, formatNumber, formatSpan } from "../common/format.ts";
+import { DAY_MS } from "../common/units.ts";
+import type { HistorySize } from "./js/src/wire.ts";
 
 const YEAR_MS = 365 * DAY_MS;
 /** A forecast beyond this many years says nothing more than that the space is ample. */

@@ -2,10 +2,10 @@
  * Remote procedure calls (RPCs) between nodes, such as requests to the leader and snapshot downloads. Every
  * call has a timeout, because a request or response can be lost without any error.
  */
-import { asError } from "../common/errors.js";
-import { ClusterError, type ClusterErrorCode } from "./base/errors.js";
-import type { GroupId, NodeId } from "./base/types.js";
-import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
+import { asError } from "../common/errors.ts";
+import { ClusterError, type ClusterErrorCode } from "./base/errors.ts";
+import type { GroupId, NodeId } from "./base/types.ts";
+import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.ts";
 
 /** A peer's response to an RPC. The caller may retain `bytes` without copying it. */
 export interface CallResponse {

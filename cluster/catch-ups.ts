@@ -3,11 +3,11 @@
  * will take.
  */
 
-import type { LogIndex, NodeId } from "./base/types.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import type { LogStore } from "./log/log-store.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { SnapshotSender } from "./snapshot-sender.js";
+import type { LogIndex, NodeId } from "./base/types.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import type { LogStore } from "./log/log-store.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
+import type { SnapshotSender } from "./snapshot-sender.ts";
 
 export interface MemberCatchUp {
   readonly by: "log" | "snapshot";

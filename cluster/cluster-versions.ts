@@ -4,10 +4,10 @@
  * different releases.
  */
 
-import type { NodeId } from "./base/types.js";
-import type { Calls } from "./calls.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { RaftMembership } from "./membership.js";
+import type { NodeId } from "./base/types.ts";
+import type { Calls } from "./calls.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
+import type { RaftMembership } from "./membership.ts";
 
 /**
  * The first version of the replicated state machine's logic. Every release supports it, so a member can be

@@ -4,7 +4,7 @@
  * which carries the commit index too, the empty one is dropped. This is safe because Raft tolerates delayed
  * and lost messages.
  */
-import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
+import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.ts";
 
 const WAIT_MS = 1;
 /**

@@ -3,8 +3,8 @@
  * have a connection of their own. A wait ends before the entry is applied, so that a follower does not blame the
  * leader for its own disk.
  */
-import { Wait } from "../common/wait.js";
-import type { LogIndex, RaftEntry } from "./base/types.js";
+import { Wait } from "../common/wait.ts";
+import type { LogIndex, RaftEntry } from "./base/types.ts";
 
 /** Returns a name that a proposal keeps when the leader appends it, and that other recent proposals do not have. */
 export type ProposalNamer = (payload: Uint8Array) => string;

@@ -15,7 +15,7 @@
  * one. That member stops with `member_outdated`, but only if the leader has a quorum without it. Otherwise
  * the leader steps down, and the next one starts without any acknowledgements.
  */
-import { ClusterError } from "./base/errors.js";
+import { ClusterError } from "./base/errors.ts";
 import {
   isNodeId,
   type LogIndex,
@@ -26,16 +26,16 @@ import {
   type NodeId,
   type PeerMessage,
   type Term,
-} from "./base/types.js";
-import type { Calls } from "./calls.js";
-import type { RaftCore } from "./engine/raft-core.js";
-import { changeOf } from "./log/change-data.js";
-import type { LogStore } from "./log/log-store.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
-import { MEMBER_REPORTS_METHOD } from "./member-reports.js";
-import type { RaftMembership } from "./membership.js";
-import { READ_INDEX_METHOD } from "./reads.js";
-import type { CallParams, PeerView } from "./transport/transport.js";
+} from "./base/types.ts";
+import type { Calls } from "./calls.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
+import { changeOf } from "./log/change-data.ts";
+import type { LogStore } from "./log/log-store.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
+import { MEMBER_REPORTS_METHOD } from "./member-reports.ts";
+import type { RaftMembership } from "./membership.ts";
+import { READ_INDEX_METHOD } from "./reads.ts";
+import type { CallParams, PeerView } from "./transport/transport.ts";
 
 /** The stored flag that says whether a member's data directory may be outdated. */
 export interface CopyFlag {

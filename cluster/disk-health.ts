@@ -4,7 +4,7 @@
  * A busy event loop or a suspended process also delays a write's completion. So a write is measured by the
  * timer ticks that pass while it is pending, because a process that is not running misses its ticks.
  */
-import type { Ticker } from "./base/types.js";
+import type { Ticker } from "./base/types.ts";
 
 /** A write that takes longer than this is slow. */
 export const SLOW_WRITE_MS = 100;

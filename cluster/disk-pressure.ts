@@ -13,10 +13,10 @@
  * then appends nothing until the snapshot is installed. That majority will not vote for a candidate whose log
  * is behind their own.
  */
-import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
-import type { Calls } from "./calls.js";
-import type { RaftCore } from "./engine/raft-core.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
+import type { LogIndex, NodeId, PeerMessage } from "./base/types.ts";
+import type { Calls } from "./calls.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
 
 /**
  * How a lack of disk space affects a member:

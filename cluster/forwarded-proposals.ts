@@ -3,9 +3,9 @@
  * because the follower keeps resending it until it has been applied.
  */
 
-import type { RateLimitedLog } from "../common/rate-limited-log.js";
-import type { NodeId } from "./base/types.js";
-import type { RaftCore } from "./engine/raft-core.js";
+import type { RateLimitedLog } from "../common/rate-limited-log.ts";
+import type { NodeId } from "./base/types.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
 
 export interface ForwardedProposalsOptions {
   readonly core: Pick<RaftCore, "isLeader" | "canAppend" | "append">;

@@ -9,7 +9,7 @@ import {
   MSG_HEARTBEAT,
   type NodeId,
   type PeerMessage,
-} from "./base/types.js";
+} from "./base/types.ts";
 
 /**
  * The maximum number of heartbeats in a row that the leader skips because a follower is acknowledging

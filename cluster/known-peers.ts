@@ -5,10 +5,10 @@
  * presents a new tag, it has lost its disk, with its votes and log entries. That is unsafe for Raft, so the
  * node is rejected permanently.
  */
-import { ClusterError } from "./base/errors.js";
-import { isReplacementId } from "./base/replacement-ids.js";
-import type { NodeId, Roster } from "./base/types.js";
-import type { PeerIdentity } from "./transport/handshake.js";
+import { ClusterError } from "./base/errors.ts";
+import { isReplacementId } from "./base/replacement-ids.ts";
+import type { NodeId, Roster } from "./base/types.ts";
+import type { PeerIdentity } from "./transport/handshake.ts";
 
 /** The reason for refusing a peer. Only `member_unknown` is temporary. */
 export type PeerRefusal = "wrong_cluster" | "member_removed" | "member_wiped" | "member_unknown";

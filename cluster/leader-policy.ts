@@ -2,8 +2,8 @@
  * Decides whether a leader should hand over, and to whom. docs/internals/replication.md has the rules, under
  * "Who should lead". A successor has neither the leader's fault nor a worse one, so it does not hand back.
  */
-import type { LogIndex, NodeId } from "./base/types.js";
-import { SLOW_WRITE_MS } from "./disk-health.js";
+import type { LogIndex, NodeId } from "./base/types.ts";
+import { SLOW_WRITE_MS } from "./disk-health.ts";
 
 /** What a leader knows about a voter, which may be itself. */
 export interface Fitness {

@@ -1,10 +1,10 @@
 /** Collects the voters' fitness on the leader, and carries out the handovers that leader-policy.ts chooses. */
-import { asError } from "../common/errors.js";
-import type { NodeId } from "./base/types.js";
-import type { CatchUps } from "./catch-ups.js";
-import type { DiskHealth } from "./disk-health.js";
-import type { DiskPressure } from "./disk-pressure.js";
-import type { RaftCore } from "./engine/raft-core.js";
+import { asError } from "../common/errors.ts";
+import type { NodeId } from "./base/types.ts";
+import type { CatchUps } from "./catch-ups.ts";
+import type { DiskHealth } from "./disk-health.ts";
+import type { DiskPressure } from "./disk-pressure.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
 import {
   chooseHandover,
   type Fitness,
@@ -12,7 +12,7 @@ import {
   type LeaderFault,
   ownFaultOf,
   rankSuccessors,
-} from "./leader-policy.js";
+} from "./leader-policy.ts";
 
 /** The facts about fitness that only the layers above Raft know. */
 export interface FitnessSource {

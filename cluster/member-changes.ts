@@ -6,20 +6,20 @@
  * member's current address and the random id of its data directory.
  */
 
-import { ClusterError } from "./base/errors.js";
+import { ClusterError } from "./base/errors.ts";
 import {
   isNodeId,
   type LogIndex,
   type MembershipChange,
   type NodeId,
   type RosterMember,
-} from "./base/types.js";
-import { type Calls, pause } from "./calls.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import type { MetPeer } from "./known-peers.js";
-import { MemberReplacements } from "./member-replacements.js";
-import type { RaftMembership } from "./membership.js";
-import type { CallParams } from "./transport/transport.js";
+} from "./base/types.ts";
+import { type Calls, pause } from "./calls.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import type { MetPeer } from "./known-peers.ts";
+import { MemberReplacements } from "./member-replacements.ts";
+import type { RaftMembership } from "./membership.ts";
+import type { CallParams } from "./transport/transport.ts";
 
 export interface MemberChangesOptions {
   readonly id: NodeId;

@@ -10,12 +10,12 @@
  * so that the address never leaves the membership: the members keep dialing it, which is the only way in
  * which an empty node is sure to hear of its cluster.
  */
-import { isReplacementId, isSameOrReplacementId, nextReplacementId } from "./base/replacement-ids.js";
-import type { MembershipChange, NodeId, Roster } from "./base/types.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import type { PeerRefusal } from "./known-peers.js";
-import type { RaftMembership } from "./membership.js";
-import type { HandshakeRefusalCode, PeerIdentity, ProbeResult } from "./transport/handshake.js";
+import { isReplacementId, isSameOrReplacementId, nextReplacementId } from "./base/replacement-ids.ts";
+import type { MembershipChange, NodeId, Roster } from "./base/types.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import type { PeerRefusal } from "./known-peers.ts";
+import type { RaftMembership } from "./membership.ts";
+import type { HandshakeRefusalCode, PeerIdentity, ProbeResult } from "./transport/handshake.ts";
 
 interface MemberReplacementsOptions {
   readonly membership: RaftMembership;

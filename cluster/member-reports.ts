@@ -3,12 +3,12 @@
  * reachable.
  */
 
-import { ClusterError } from "./base/errors.js";
-import type { LogIndex, NodeId } from "./base/types.js";
-import type { Calls } from "./calls.js";
-import { type CatchUps, type MemberCatchUp, parseCatchUp } from "./catch-ups.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
+import { ClusterError } from "./base/errors.ts";
+import type { LogIndex, NodeId } from "./base/types.ts";
+import type { Calls } from "./calls.ts";
+import { type CatchUps, type MemberCatchUp, parseCatchUp } from "./catch-ups.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
 
 export interface MemberReport {
   /** The highest log index known to be on the member's disk. */

@@ -3,7 +3,7 @@
  * change has been applied since, so all changes since the last compaction are kept.
  */
 
-import { assertInvariant } from "../common/errors.js";
+import { assertInvariant } from "../common/errors.ts";
 import {
   type ConfState,
   EMPTY_CONF_STATE,
@@ -13,7 +13,7 @@ import {
   type NodeId,
   type PeerMessage,
   type Roster,
-} from "./base/types.js";
+} from "./base/types.ts";
 
 /** The membership that takes effect at log entry `index`. */
 interface MembershipAtIndex {

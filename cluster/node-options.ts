@@ -1,15 +1,15 @@
 /** The stores, limits and callbacks with which a member of a Raft group is created. */
 
-import type { EngineLimits, GroupId, LogIndex, NodeId, Ticker } from "./base/types.js";
-import type { ProposalNamer } from "./commit-watch.js";
-import type { CopyFlag } from "./copy-guard.js";
-import type { Space } from "./disk-pressure.js";
-import type { Timestamper } from "./engine/raft-core.js";
-import type { LogStore } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { CrashPoint, ReadyLoopOptions } from "./ready-loop.js";
-import type { StateMachine } from "./state-machine.js";
-import type { Transport } from "./transport/transport.js";
+import type { EngineLimits, GroupId, LogIndex, NodeId, Ticker } from "./base/types.ts";
+import type { ProposalNamer } from "./commit-watch.ts";
+import type { CopyFlag } from "./copy-guard.ts";
+import type { Space } from "./disk-pressure.ts";
+import type { Timestamper } from "./engine/raft-core.ts";
+import type { LogStore } from "./log/log-store.ts";
+import type { SnapshotStore } from "./log/snapshot-store.ts";
+import type { CrashPoint, ReadyLoopOptions } from "./ready-loop.ts";
+import type { StateMachine } from "./state-machine.ts";
+import type { Transport } from "./transport/transport.ts";
 
 export interface RaftNodeLimits extends EngineLimits {
   readonly tickMs: number;

@@ -3,42 +3,42 @@
  * to the peers, and runs the Ready loop.
  */
 
-import { asError } from "../common/errors.js";
-import type { IdleAwareTimer } from "../common/idle-aware-timer.js";
-import { RateLimitedLog } from "../common/rate-limited-log.js";
-import { ClusterError } from "./base/errors.js";
-import type { ConfState, LogIndex, MembershipChange, NodeId, PeerMessage, Roster } from "./base/types.js";
-import { Calls, FIRST_CALL_MAX } from "./calls.js";
-import { CatchUps } from "./catch-ups.js";
-import { ClusterVersions } from "./cluster-versions.js";
-import { CommitNotices } from "./commit-notices.js";
-import { CopyGuard } from "./copy-guard.js";
-import { DiskHealth } from "./disk-health.js";
-import { DiskPressure } from "./disk-pressure.js";
-import { ElectionTicks } from "./election-ticks.js";
-import { type CoreStatus, RaftCore } from "./engine/raft-core.js";
-import { ForwardedProposals } from "./forwarded-proposals.js";
-import { Heartbeats } from "./heartbeats.js";
-import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.js";
-import { Leadership } from "./leadership.js";
-import { MemberChanges } from "./member-changes.js";
-import { type MemberReport, MemberReports } from "./member-reports.js";
-import { mustWaitForSnapshot, RaftMembership } from "./membership.js";
-import type { RaftNodeOptions } from "./node-options.js";
-import { Reads } from "./reads.js";
-import { ReadyLoop } from "./ready-loop.js";
-import { RelayedCalls } from "./relayed-calls.js";
-import { type Restart, restart, tagsInLog } from "./restart.js";
-import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
-import { SnapshotReceiver } from "./snapshot-receiver.js";
-import { SnapshotSender } from "./snapshot-sender.js";
-import { StalledLeader } from "./stalled-leader.js";
-import { startTicks } from "./tick-timer.js";
-import type { PeerIdentity } from "./transport/handshake.js";
-import type { PeerFrame, PeerView } from "./transport/transport.js";
-import { WallClocks } from "./wall-clocks.js";
+import { asError } from "../common/errors.ts";
+import type { IdleAwareTimer } from "../common/idle-aware-timer.ts";
+import { RateLimitedLog } from "../common/rate-limited-log.ts";
+import { ClusterError } from "./base/errors.ts";
+import type { ConfState, LogIndex, MembershipChange, NodeId, PeerMessage, Roster } from "./base/types.ts";
+import { Calls, FIRST_CALL_MAX } from "./calls.ts";
+import { CatchUps } from "./catch-ups.ts";
+import { ClusterVersions } from "./cluster-versions.ts";
+import { CommitNotices } from "./commit-notices.ts";
+import { CopyGuard } from "./copy-guard.ts";
+import { DiskHealth } from "./disk-health.ts";
+import { DiskPressure } from "./disk-pressure.ts";
+import { ElectionTicks } from "./election-ticks.ts";
+import { type CoreStatus, RaftCore } from "./engine/raft-core.ts";
+import { ForwardedProposals } from "./forwarded-proposals.ts";
+import { Heartbeats } from "./heartbeats.ts";
+import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.ts";
+import { Leadership } from "./leadership.ts";
+import { MemberChanges } from "./member-changes.ts";
+import { type MemberReport, MemberReports } from "./member-reports.ts";
+import { mustWaitForSnapshot, RaftMembership } from "./membership.ts";
+import type { RaftNodeOptions } from "./node-options.ts";
+import { Reads } from "./reads.ts";
+import { ReadyLoop } from "./ready-loop.ts";
+import { RelayedCalls } from "./relayed-calls.ts";
+import { type Restart, restart, tagsInLog } from "./restart.ts";
+import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.ts";
+import { SnapshotReceiver } from "./snapshot-receiver.ts";
+import { SnapshotSender } from "./snapshot-sender.ts";
+import { StalledLeader } from "./stalled-leader.ts";
+import { startTicks } from "./tick-timer.ts";
+import type { PeerIdentity } from "./transport/handshake.ts";
+import type { PeerFrame, PeerView } from "./transport/transport.ts";
+import { WallClocks } from "./wall-clocks.ts";
 
-export type { RaftNodeLimits, RaftNodeOptions } from "./node-options.js";
+export type { RaftNodeLimits, RaftNodeOptions } from "./node-options.ts";
 
 /**
  * The configured address and initial membership with which a node starts. A membership stored in the log

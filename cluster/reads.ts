@@ -7,11 +7,11 @@
  * repeated request.
  */
 
-import { ClusterError } from "./base/errors.js";
-import type { LogIndex, NodeId } from "./base/types.js";
-import { type Calls, pause } from "./calls.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import { isCount } from "./log/snapshot-meta.js";
+import { ClusterError } from "./base/errors.ts";
+import type { LogIndex, NodeId } from "./base/types.ts";
+import { type Calls, pause } from "./calls.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import { isCount } from "./log/snapshot-meta.ts";
 
 export interface ReadsOptions {
   readonly id: NodeId;

@@ -9,7 +9,7 @@
  * sends newer ones to followers.
  */
 
-import { assertInvariant, invariantError } from "../common/errors.js";
+import { assertInvariant, invariantError } from "../common/errors.ts";
 import {
   EntryKind,
   type HardState,
@@ -21,16 +21,16 @@ import {
   type NodeId,
   type PeerMessage,
   type RaftEntry,
-} from "./base/types.js";
-import type { DiskHealth } from "./disk-health.js";
-import type { DiskPressure } from "./disk-pressure.js";
-import type { CoreReady, RaftCore } from "./engine/raft-core.js";
-import { changeOf } from "./log/change-data.js";
-import type { LogStore, SyncTiming } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { RaftMembership } from "./membership.js";
-import type { SnapshotKeeper } from "./snapshot-keeper.js";
-import type { StateMachine } from "./state-machine.js";
+} from "./base/types.ts";
+import type { DiskHealth } from "./disk-health.ts";
+import type { DiskPressure } from "./disk-pressure.ts";
+import type { CoreReady, RaftCore } from "./engine/raft-core.ts";
+import { changeOf } from "./log/change-data.ts";
+import type { LogStore, SyncTiming } from "./log/log-store.ts";
+import type { SnapshotStore } from "./log/snapshot-store.ts";
+import type { RaftMembership } from "./membership.ts";
+import type { SnapshotKeeper } from "./snapshot-keeper.ts";
+import type { StateMachine } from "./state-machine.ts";
 
 /**
  * The points at which a fault-injection test may kill the process. A crash at or between these points must

@@ -2,11 +2,11 @@
  * Sends monitoring RPCs to a member, through another member if the direct link is broken. Without the relay,
  * the two ends of a broken link would each conclude that the other is down.
  */
-import { ClusterError } from "./base/errors.js";
-import type { NodeId } from "./base/types.js";
-import type { CallResponse, Calls } from "./calls.js";
-import { objectFields } from "./log/snapshot-meta.js";
-import { type CallParams, isConnected, type PeerView } from "./transport/transport.js";
+import { ClusterError } from "./base/errors.ts";
+import type { NodeId } from "./base/types.ts";
+import type { CallResponse, Calls } from "./calls.ts";
+import { objectFields } from "./log/snapshot-meta.ts";
+import { type CallParams, isConnected, type PeerView } from "./transport/transport.ts";
 
 const METHOD = "relay";
 /** How much longer a relayed call may take than a direct one, because the relay waits for the member too. */

@@ -2,14 +2,14 @@
  * Reconciles the log, the newest snapshot and the state machine at startup. If data is missing, startup fails
  * with an error that says which.
  */
-import { assertInvariant, DAMAGE_REMEDY } from "../common/errors.js";
-import { ClusterError } from "./base/errors.js";
-import type { ConfState, HardState, LogIndex, NodeId, Roster, SnapshotMeta } from "./base/types.js";
-import { changeOf } from "./log/change-data.js";
-import type { LogStore, RecoveredLog } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { RaftMembership } from "./membership.js";
-import type { StateMachine } from "./state-machine.js";
+import { assertInvariant, DAMAGE_REMEDY } from "../common/errors.ts";
+import { ClusterError } from "./base/errors.ts";
+import type { ConfState, HardState, LogIndex, NodeId, Roster, SnapshotMeta } from "./base/types.ts";
+import { changeOf } from "./log/change-data.ts";
+import type { LogStore, RecoveredLog } from "./log/log-store.ts";
+import type { SnapshotStore } from "./log/snapshot-store.ts";
+import type { RaftMembership } from "./membership.ts";
+import type { StateMachine } from "./state-machine.ts";
 
 export interface Stores {
   readonly log: LogStore;

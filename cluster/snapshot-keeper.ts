@@ -8,16 +8,16 @@
  * Compaction keeps the entries that a lagging member still needs, unless the log gets too large.
  */
 
-import { asError, systemCode } from "../common/errors.js";
-import { asJob } from "../common/job-notes.js";
-import type { ClusterError } from "./base/errors.js";
-import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
-import type { DiskHealth } from "./disk-health.js";
-import type { CoreStatus } from "./engine/raft-core.js";
-import type { LogStore } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { RaftMembership } from "./membership.js";
-import type { StateMachine } from "./state-machine.js";
+import { asError, systemCode } from "../common/errors.ts";
+import { asJob } from "../common/job-notes.ts";
+import type { ClusterError } from "./base/errors.ts";
+import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.ts";
+import type { DiskHealth } from "./disk-health.ts";
+import type { CoreStatus } from "./engine/raft-core.ts";
+import type { LogStore } from "./log/log-store.ts";
+import type { SnapshotStore } from "./log/snapshot-store.ts";
+import type { RaftMembership } from "./membership.ts";
+import type { StateMachine } from "./state-machine.ts";
 
 export interface SnapshotKeeperOptions {
   readonly log: LogStore;

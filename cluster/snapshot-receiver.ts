@@ -11,14 +11,14 @@
  */
 
 import { crc32 } from "node:zlib";
-import { asError } from "../common/errors.js";
-import { ClusterError, isSnapshotDamage } from "./base/errors.js";
-import type { LogIndex, NodeId, PeerMessage, SnapshotMeta, Term } from "./base/types.js";
-import { type Calls, pause } from "./calls.js";
-import { isCount, objectFields, parseMeta } from "./log/snapshot-meta.js";
-import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
-import { SNAPSHOT_METHODS } from "./snapshot-sender.js";
-import type { CallParams } from "./transport/transport.js";
+import { asError } from "../common/errors.ts";
+import { ClusterError, isSnapshotDamage } from "./base/errors.ts";
+import type { LogIndex, NodeId, PeerMessage, SnapshotMeta, Term } from "./base/types.ts";
+import { type Calls, pause } from "./calls.ts";
+import { isCount, objectFields, parseMeta } from "./log/snapshot-meta.ts";
+import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.ts";
+import { SNAPSHOT_METHODS } from "./snapshot-sender.ts";
+import type { CallParams } from "./transport/transport.ts";
 
 export interface SnapshotReceiverOptions {
   readonly calls: Calls;

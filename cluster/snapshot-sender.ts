@@ -4,13 +4,13 @@
  * entries until then.
  */
 
-import { isDamage } from "../common/errors.js";
-import { ClusterError } from "./base/errors.js";
-import type { LogIndex, NodeId } from "./base/types.js";
-import { type CallResponse, type Calls, pause } from "./calls.js";
-import { plainMeta } from "./log/snapshot-meta.js";
-import type { HeldSnapshot, SnapshotFile, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
-import type { CallParams } from "./transport/transport.js";
+import { isDamage } from "../common/errors.ts";
+import { ClusterError } from "./base/errors.ts";
+import type { LogIndex, NodeId } from "./base/types.ts";
+import { type CallResponse, type Calls, pause } from "./calls.ts";
+import { plainMeta } from "./log/snapshot-meta.ts";
+import type { HeldSnapshot, SnapshotFile, SnapshotSource, SnapshotStore } from "./log/snapshot-store.ts";
+import type { CallParams } from "./transport/transport.ts";
 
 export const SNAPSHOT_METHODS = {
   open: "snapshot-open",

@@ -22,12 +22,12 @@ import {
   type PeerMessage,
   type Term,
   type Timers,
-} from "./base/types.js";
-import { type Calls, pause } from "./calls.js";
-import { CommitWatch, type ProposalNamer } from "./commit-watch.js";
-import type { RaftCore } from "./engine/raft-core.js";
-import { isCount } from "./log/snapshot-meta.js";
-import type { CallParams } from "./transport/transport.js";
+} from "./base/types.ts";
+import { type Calls, pause } from "./calls.ts";
+import { CommitWatch, type ProposalNamer } from "./commit-watch.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
+import { isCount } from "./log/snapshot-meta.ts";
+import type { CallParams } from "./transport/transport.ts";
 
 const METHODS = {
   late: "leader-late",

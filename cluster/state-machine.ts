@@ -4,8 +4,8 @@
  * at a time.
  */
 
-import type { LogIndex, Term } from "./base/types.js";
-import type { SnapshotSink, SnapshotSource } from "./log/snapshot-store.js";
+import type { LogIndex, Term } from "./base/types.ts";
+import type { SnapshotSink, SnapshotSource } from "./log/snapshot-store.ts";
 
 /**
  * A committed log entry, as passed to the state machine. `data` is empty for a new leader's no-op entry and

@@ -1,8 +1,8 @@
 /** The timer that drives a member's Raft ticks and periodic maintenance. */
 
-import { IdleAwareTimer } from "../common/idle-aware-timer.js";
-import type { Ticker } from "./base/types.js";
-import type { Space } from "./disk-pressure.js";
+import { IdleAwareTimer } from "../common/idle-aware-timer.ts";
+import type { Ticker } from "./base/types.ts";
+import type { Space } from "./disk-pressure.ts";
 
 /** The number of ticks between runs of the periodic membership and snapshot checks. */
 const MAINTENANCE_TICKS = 4;

@@ -3,11 +3,11 @@
  * the leader's reading of the cluster's replicated clock, the monotonic clock that timestamps log entries.
  */
 
-import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
-import type { NodeId, Ticker } from "./base/types.js";
-import type { Calls } from "./calls.js";
-import type { RaftCore } from "./engine/raft-core.js";
-import { isCount, objectFields } from "./log/snapshot-meta.js";
+import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.ts";
+import type { NodeId, Ticker } from "./base/types.ts";
+import type { Calls } from "./calls.ts";
+import type { RaftCore } from "./engine/raft-core.ts";
+import { isCount, objectFields } from "./log/snapshot-meta.ts";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;

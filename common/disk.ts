@@ -2,7 +2,7 @@
  * The interface for the file operations of the Raft log, the snapshots and the message segments. It lets
  * tests make any operation fail, complete partially or hang. node-disk.ts has the real implementation.
  */
-import { systemCode } from "./errors.js";
+import { systemCode } from "./errors.ts";
 
 /**
  * An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...).

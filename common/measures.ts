@@ -2,7 +2,7 @@
  * Reads and converts the units of values such as `1.2 kW`, for alarm rules, time series and charts. Alarms replicate
  * the results from cluster version 12, so changing them requires a new version.
  */
-import { parseNumericValue } from "./fields.js";
+import { parseNumericValue } from "./fields.ts";
 
 const WITH_UNIT = /^\s*[+-]?\d[\d.,]* ?([^\d\s.,][^\d\s]*)\s*$/;
 /** Matches a unit that can be converted, and captures its metric prefix and the rest. */

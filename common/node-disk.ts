@@ -6,9 +6,9 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
-import type { Disk, DiskFile, DiskMode } from "./disk.js";
-import { systemCode } from "./errors.js";
-import { checkMemory } from "./memory-check.js";
+import type { Disk, DiskFile, DiskMode } from "./disk.ts";
+import { systemCode } from "./errors.ts";
+import { checkMemory } from "./memory-check.ts";
 
 /** The permissions of data files. Only the operating system user that runs the node may access them. */
 const FILE_MODE = 0o600;

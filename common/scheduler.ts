@@ -3,8 +3,8 @@
  * budget per event loop turn, and waits for it in one queue. A long loop calls
  * `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
  */
-import { RoundRobin } from "./fair-queue.js";
-import { checkMemory } from "./memory-check.js";
+import { RoundRobin } from "./fair-queue.ts";
+import { checkMemory } from "./memory-check.ts";
 
 /**
  * The smallest time budget that background work gets in each event loop turn. It is kept small for low

@@ -1,5 +1,5 @@
 /** A set that keeps its items sorted, so that a page of them costs the same however many there are. */
-import { firstIndex } from "./search.js";
+import { firstIndex } from "./search.ts";
 
 /** The maximum number of items in one sorted array, which bounds the cost of an insertion. */
 const RUN_MAX = 512;

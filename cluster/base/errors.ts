@@ -1,5 +1,5 @@
 /** The stable codes of all replication errors. Callers match on the code, never on the message text. */
-import { asError, FatalError, isDiskFull } from "../../common/errors.js";
+import { asError, FatalError, isDiskFull } from "../../common/errors.ts";
 
 export type ClusterErrorCode =
   | "no_leader"

@@ -2,7 +2,7 @@
  * The ids of members that have replaced themselves. Node 2 returns as node 1002, then as node 2002, and so
  * on. The id thus links a member to its unchanged `--node-id`, and the membership needs no extra field.
  */
-import type { NodeId, Roster } from "./types.js";
+import type { NodeId, Roster } from "./types.ts";
 
 const STEP = 1_000;
 

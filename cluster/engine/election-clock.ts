@@ -9,9 +9,9 @@
  * freeze does not trigger an election.
  */
 
-import type { NodeId, Term } from "../base/types.js";
-import type { Engine } from "./patches/engine.js";
-import type { EngineState } from "./patches/engine-state.js";
+import type { NodeId, Term } from "../base/types.ts";
+import type { Engine } from "./patches/engine.ts";
+import type { EngineState } from "./patches/engine-state.ts";
 
 const SPEEDUP = 4;
 /**

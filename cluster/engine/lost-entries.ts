@@ -2,9 +2,9 @@
  * Compares a leader's messages with this member's log, to notice that one of the two has lost entries. Raft
  * assumes that this never happens, but it does when a data directory is reverted to an earlier state.
  */
-import { ClusterError } from "../base/errors.js";
-import { type LogIndex, MSG_APPEND, MSG_HEARTBEAT, type PeerMessage } from "../base/types.js";
-import type { EngineState } from "./patches/engine-state.js";
+import { ClusterError } from "../base/errors.ts";
+import { type LogIndex, MSG_APPEND, MSG_HEARTBEAT, type PeerMessage } from "../base/types.ts";
+import type { EngineState } from "./patches/engine-state.ts";
 
 /**
  * Returns what the engine may process of a peer's message, or `null` to drop it. Throws `log_diverged` if the

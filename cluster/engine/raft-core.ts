@@ -33,8 +33,8 @@
  * The files in patches/ correct the problems that a caller cannot avoid.
  */
 
-import { assertInvariant } from "../../common/errors.js";
-import type { LogTime, TermTime } from "../../common/log-time.js";
+import { assertInvariant } from "../../common/errors.ts";
+import type { LogTime, TermTime } from "../../common/log-time.ts";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
@@ -47,17 +47,17 @@ import {
   type RaftEntry,
   type SnapshotMeta,
   type Term,
-} from "../base/types.js";
-import { changeOf } from "../log/change-data.js";
-import type { LogStore } from "../log/log-store.js";
-import type { Transport } from "../transport/transport.js";
-import { ElectionClock } from "./election-clock.js";
-import { checkLeaderMessage } from "./lost-entries.js";
-import { Abstention } from "./patches/abstention.js";
-import { ApplyPause } from "./patches/apply-pause.js";
-import { patchCampaignCheck } from "./patches/campaign-check.js";
-import { patchCommitResponses } from "./patches/commit-responses.js";
-import { takeCommittedCommands, takeQueuedAppends } from "./patches/during-write.js";
+} from "../base/types.ts";
+import { changeOf } from "../log/change-data.ts";
+import type { LogStore } from "../log/log-store.ts";
+import type { Transport } from "../transport/transport.ts";
+import { ElectionClock } from "./election-clock.ts";
+import { checkLeaderMessage } from "./lost-entries.ts";
+import { Abstention } from "./patches/abstention.ts";
+import { ApplyPause } from "./patches/apply-pause.ts";
+import { patchCampaignCheck } from "./patches/campaign-check.ts";
+import { patchCommitResponses } from "./patches/commit-responses.ts";
+import { takeCommittedCommands, takeQueuedAppends } from "./patches/during-write.ts";
 import {
   appendEntries,
   checkMembershipChange,
@@ -77,12 +77,12 @@ import {
   toEngineChange,
   toEngineEntry,
   toEngineMessage,
-} from "./patches/engine.js";
-import { EngineState, type MemberProgress } from "./patches/engine-state.js";
-import { LogSender } from "./patches/log-sender.js";
-import { OwnRemoval } from "./patches/own-removal.js";
-import { addCommitToPreVotes, commitFromPreVote } from "./patches/pre-vote-commit.js";
-import { patchSendWindow } from "./patches/send-window.js";
+} from "./patches/engine.ts";
+import { EngineState, type MemberProgress } from "./patches/engine-state.ts";
+import { LogSender } from "./patches/log-sender.ts";
+import { OwnRemoval } from "./patches/own-removal.ts";
+import { addCommitToPreVotes, commitFromPreVote } from "./patches/pre-vote-commit.ts";
+import { patchSendWindow } from "./patches/send-window.ts";
 
 /**
  * Adds a timestamp to each batch of commands as the leader appends it to the Raft log. A timestamp from the

@@ -7,8 +7,8 @@
  * node.
  */
 
-import { isNodeId, type MembershipChange, type RaftEntry } from "../base/types.js";
-import { objectFields, parseJson } from "./snapshot-meta.js";
+import { isNodeId, type MembershipChange, type RaftEntry } from "../base/types.ts";
+import { objectFields, parseJson } from "./snapshot-meta.ts";
 
 const DECODER = new TextDecoder();
 

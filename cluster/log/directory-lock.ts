@@ -28,9 +28,9 @@ import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from "node:fs/pro
 import { createConnection, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { asError, systemCode } from "../../common/errors.js";
-import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
-import { ClusterError } from "../base/errors.js";
+import { asError, systemCode } from "../../common/errors.ts";
+import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.ts";
+import { ClusterError } from "../base/errors.ts";
 
 /** An acquired lock on a data directory. It is released automatically when the process exits. */
 export interface DirectoryLock {

@@ -13,8 +13,8 @@
  */
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.js";
-import { ClusterError } from "../base/errors.js";
+import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.ts";
+import { ClusterError } from "../base/errors.ts";
 
 export const END_MARK_NAME = "end.mark";
 

@@ -6,9 +6,9 @@
  * from `first` to `next - 1`. Entries are added at the end, and can be removed from either end.
  */
 import { crc32 } from "node:zlib";
-import { assertInvariant, invariantError } from "../../common/errors.js";
-import { EntryKind, isCommand, type LogIndex, type RaftEntry, type Term } from "../base/types.js";
-import { unboxed } from "../base/whole-numbers.js";
+import { assertInvariant, invariantError } from "../../common/errors.ts";
+import { EntryKind, isCommand, type LogIndex, type RaftEntry, type Term } from "../base/types.ts";
+import { unboxed } from "../base/whole-numbers.ts";
 
 const CHUNK_ENTRIES = 4096;
 

@@ -7,12 +7,12 @@
  * reused, so the entries' payloads stay valid after later reads.
  */
 import { crc32 } from "node:zlib";
-import { readFully, readFullySync } from "../../common/disk.js";
-import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
-import { ClusterError } from "../base/errors.js";
-import type { LogIndex, RaftEntry } from "../base/types.js";
-import type { EntryIndex } from "./entry-index.js";
-import type { SegmentFile } from "./segment-file.js";
+import { readFully, readFullySync } from "../../common/disk.ts";
+import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.ts";
+import { ClusterError } from "../base/errors.ts";
+import type { LogIndex, RaftEntry } from "../base/types.ts";
+import type { EntryIndex } from "./entry-index.ts";
+import type { SegmentFile } from "./segment-file.ts";
 
 /** The maximum size of one synchronous read, unless a single entry is larger. */
 const READ_BYTES_MAX = 1024 * 1024;

@@ -14,25 +14,25 @@ import {
   SYNC_STEP_BYTES,
   unlessMissing,
   writeFully,
-} from "../../common/disk.js";
-import { assertInvariant, systemCode, unlessDamaged } from "../../common/errors.js";
-import { nodeDisk } from "../../common/node-disk.js";
-import { ClusterError, isSnapshotDamage, toDiskError } from "../base/errors.js";
-import type { GroupId, SnapshotMeta } from "../base/types.js";
+} from "../../common/disk.ts";
+import { assertInvariant, systemCode, unlessDamaged } from "../../common/errors.ts";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { ClusterError, isSnapshotDamage, toDiskError } from "../base/errors.ts";
+import type { GroupId, SnapshotMeta } from "../base/types.ts";
 import {
   decodeManifest,
   encodeManifest,
   isFileName,
   MANIFEST_NAME,
   type SnapshotManifest,
-} from "./snapshot-manifest.js";
+} from "./snapshot-manifest.ts";
 import type {
   HeldSnapshot,
   SnapshotFile,
   SnapshotSink,
   SnapshotSource,
   SnapshotStore,
-} from "./snapshot-store.js";
+} from "./snapshot-store.ts";
 
 export interface FileSnapshotStoreOptions {
   /** The directory reserved for snapshots. It is created if it does not exist. */

@@ -5,9 +5,9 @@
  * The returned frames point into the read buffer instead of being copied. They are valid only until the next
  * read, which reuses that buffer.
  */
-import { type DiskFile, readFullySync } from "../../common/disk.js";
-import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.js";
-import { ALIGNMENT } from "./record.js";
+import { type DiskFile, readFullySync } from "../../common/disk.ts";
+import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.ts";
+import { ALIGNMENT } from "./record.ts";
 
 /** A log frame whose checksums have been verified. `body` is a view of the read buffer. */
 export interface ReadFrame {

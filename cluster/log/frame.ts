@@ -9,7 +9,7 @@
  * mistaken for a current one.
  */
 import { crc32 } from "node:zlib";
-import { type MeasuredRecord, writeRecordHead } from "./record.js";
+import { type MeasuredRecord, writeRecordHead } from "./record.ts";
 
 export const FRAME_HEADER_BYTES = 24;
 const CHECKED_BYTES = 20;

@@ -4,17 +4,17 @@
  *
  * The functions that validate appends and compactions are also used by the tests' in-memory log.
  */
-import { assertInvariant, invariantError } from "../../common/errors.js";
-import { ClusterError } from "../base/errors.js";
+import { assertInvariant, invariantError } from "../../common/errors.ts";
+import { ClusterError } from "../base/errors.ts";
 import {
   EMPTY_HARD_STATE,
   type HardState,
   type LogIndex,
   type SnapshotMeta,
   type Term,
-} from "../base/types.js";
-import { EntryIndex } from "./entry-index.js";
-import type { LogAppend } from "./log-store.js";
+} from "../base/types.ts";
+import { EntryIndex } from "./entry-index.ts";
+import type { LogAppend } from "./log-store.ts";
 
 /** The properties of a Raft log that are needed to validate an append or a compaction. */
 export interface LogBounds {

@@ -4,9 +4,9 @@
  * message. segment-log.ts implements it on disk and test/support in memory, and the same contract tests run
  * on both.
  */
-import type { Pace } from "../../common/disk.js";
-import type { HardState, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.js";
-import type { Durability } from "./segment-file.js";
+import type { Pace } from "../../common/disk.ts";
+import type { HardState, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.ts";
+import type { Durability } from "./segment-file.ts";
 
 /**
  * When an append is synced. A log whose files are opened with O_DSYNC always behaves as for "now".

@@ -7,7 +7,7 @@
  * covers.
  */
 import { join } from "node:path";
-import { type Disk, type DiskFile, unlessMissing } from "../../common/disk.js";
+import { type Disk, type DiskFile, unlessMissing } from "../../common/disk.ts";
 
 export const UNSYNCED_MARK_NAME = "unsynced.mark";
 

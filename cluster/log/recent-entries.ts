@@ -2,7 +2,7 @@
  * An in-memory cache of the newest log entries, so that reads near the end of the log need no disk access. It
  * is either empty or holds a contiguous range that ends at the last entry, limited by size and by count.
  */
-import type { LogIndex, RaftEntry } from "../base/types.js";
+import type { LogIndex, RaftEntry } from "../base/types.ts";
 
 /**
  * The approximate memory that a cached entry uses besides its payload. It makes small entries count towards

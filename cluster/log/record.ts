@@ -11,16 +11,16 @@
  *     entry headers  for each entry: f64 term, u8 entry type, u32 length of its data
  *     entry data     the data of all entries, then zeros to pad the record to a multiple of 8 bytes
  */
-import { assertInvariant } from "../../common/errors.js";
+import { assertInvariant } from "../../common/errors.ts";
 import {
   EntryKind,
   type HardState,
   type LogIndex,
   type RaftEntry,
   type SnapshotMeta,
-} from "../base/types.js";
-import { readWholeNumber } from "../base/whole-numbers.js";
-import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
+} from "../base/types.ts";
+import { readWholeNumber } from "../base/whole-numbers.ts";
+import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.ts";
 
 /** The contents of one log frame, which are written atomically. */
 export interface LogRecord {

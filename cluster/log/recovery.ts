@@ -15,25 +15,25 @@
  * gap in the frame sequence; these always mean corruption.
  */
 import { join } from "node:path";
-import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js";
-import { DAMAGE_REMEDY } from "../../common/errors.js";
-import { ClusterError, toDiskError } from "../base/errors.js";
-import type { GroupId } from "../base/types.js";
-import { END_MARK_NAME, readEndMark } from "./end-mark.js";
-import { FRAME_HEADER_BYTES } from "./frame.js";
-import { FrameReader } from "./frame-reader.js";
-import { LogState } from "./log-state.js";
-import { UNSYNCED_MARK_NAME } from "./log-syncer.js";
-import { type RecordView, readRecord } from "./record.js";
+import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.ts";
+import { DAMAGE_REMEDY } from "../../common/errors.ts";
+import { ClusterError, toDiskError } from "../base/errors.ts";
+import type { GroupId } from "../base/types.ts";
+import { END_MARK_NAME, readEndMark } from "./end-mark.ts";
+import { FRAME_HEADER_BYTES } from "./frame.ts";
+import { FrameReader } from "./frame-reader.ts";
+import { LogState } from "./log-state.ts";
+import { UNSYNCED_MARK_NAME } from "./log-syncer.ts";
+import { type RecordView, readRecord } from "./record.ts";
 import {
   type Durability,
   readLogSegmentHeader,
   type SegmentFile,
   segmentName,
   segmentNumber,
-} from "./segment-file.js";
-import type { ReadHeader } from "./segment-header.js";
-import { isSpareName } from "./segment-pool.js";
+} from "./segment-file.ts";
+import type { ReadHeader } from "./segment-header.ts";
+import { isSpareName } from "./segment-pool.ts";
 
 export interface RecoveryOptions {
   readonly disk: Disk;

@@ -2,10 +2,10 @@
  * Checks a file of the Raft log for corruption while the node is running. It verifies the file's size, its
  * header and the checksums of its frames. The reads are asynchronous, and throttled by the caller.
  */
-import { type Disk, type Pace, readFully } from "../../common/disk.js";
-import { FRAME_HEADER_BYTES, isBodyIntact, readFrameHeader } from "./frame.js";
-import type { SegmentFile } from "./segment-file.js";
-import { decodeHeader } from "./segment-header.js";
+import { type Disk, type Pace, readFully } from "../../common/disk.ts";
+import { FRAME_HEADER_BYTES, isBodyIntact, readFrameHeader } from "./frame.ts";
+import type { SegmentFile } from "./segment-file.ts";
+import { decodeHeader } from "./segment-header.ts";
 
 const READ_BYTES = 256 * 1024;
 

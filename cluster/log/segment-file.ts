@@ -4,14 +4,14 @@
  * means corruption, never a crash.
  */
 import { dirname } from "node:path";
-import { type Disk, type DiskFile, readFullySync, writeFully } from "../../common/disk.js";
+import { type Disk, type DiskFile, readFullySync, writeFully } from "../../common/disk.ts";
 import {
   decodeHeader,
   encodeHeader,
   headerBytesFor,
   type LogSegmentHeader,
   seedOf,
-} from "./segment-header.js";
+} from "./segment-header.ts";
 
 /** Returns the file name of the log segment with the given number. */
 export function segmentName(number: number): string {

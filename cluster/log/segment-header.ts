@@ -20,12 +20,12 @@
  *     u32      length of the JSON that follows: {"hardState", "snapshot"}
  */
 import { crc32 } from "node:zlib";
-import { DAMAGE_REMEDY } from "../../common/errors.js";
-import { ClusterError } from "../base/errors.js";
-import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../base/types.js";
-import { readWholeNumber } from "../base/whole-numbers.js";
-import { ALIGNMENT, roundUp } from "./record.js";
-import { isCount, objectFields, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
+import { DAMAGE_REMEDY } from "../../common/errors.ts";
+import { ClusterError } from "../base/errors.ts";
+import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../base/types.ts";
+import { readWholeNumber } from "../base/whole-numbers.ts";
+import { ALIGNMENT, roundUp } from "./record.ts";
+import { isCount, objectFields, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.ts";
 
 const MAGIC = Buffer.from("JNGLOG\r\n", "latin1");
 

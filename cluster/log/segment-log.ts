@@ -8,16 +8,16 @@
  */
 
 import { join } from "node:path";
-import type { Pace } from "../../common/disk.js";
-import { type Disk, writeFully } from "../../common/disk.js";
-import { assertInvariant, invariantError, isDamage, unlessDamaged } from "../../common/errors.js";
-import { nodeDisk } from "../../common/node-disk.js";
-import { toDiskError } from "../base/errors.js";
-import type { GroupId, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.js";
-import { EndMark } from "./end-mark.js";
-import { ByteBudget, loadEntries, openSegment, readEntries } from "./entry-reader.js";
-import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
-import { checkAppend, checkCompact, checkRange, LogState } from "./log-state.js";
+import type { Pace } from "../../common/disk.ts";
+import { type Disk, writeFully } from "../../common/disk.ts";
+import { assertInvariant, invariantError, isDamage, unlessDamaged } from "../../common/errors.ts";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { toDiskError } from "../base/errors.ts";
+import type { GroupId, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.ts";
+import { EndMark } from "./end-mark.ts";
+import { ByteBudget, loadEntries, openSegment, readEntries } from "./entry-reader.ts";
+import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.ts";
+import { checkAppend, checkCompact, checkRange, LogState } from "./log-state.ts";
 import type {
   DeferredAppends,
   LogAppend,
@@ -25,20 +25,20 @@ import type {
   LogStore,
   RecoveredLog,
   SyncTiming,
-} from "./log-store.js";
-import { LogSyncer } from "./log-syncer.js";
-import { RecentEntries } from "./recent-entries.js";
-import { type LogRecord, type MeasuredRecord, measureRecord } from "./record.js";
-import { recoverLog } from "./recovery.js";
-import { isLogSegmentIntact } from "./segment-check.js";
+} from "./log-store.ts";
+import { LogSyncer } from "./log-syncer.ts";
+import { RecentEntries } from "./recent-entries.ts";
+import { type LogRecord, type MeasuredRecord, measureRecord } from "./record.ts";
+import { recoverLog } from "./recovery.ts";
+import { isLogSegmentIntact } from "./segment-check.ts";
 import {
   capacityFor,
   createSegment,
   type Durability,
   type SegmentFile,
   segmentName,
-} from "./segment-file.js";
-import { SegmentPool } from "./segment-pool.js";
+} from "./segment-file.ts";
+import { SegmentPool } from "./segment-pool.ts";
 
 export interface SegmentLogOptions {
   /** The directory reserved for the log. It is created if it does not exist. */

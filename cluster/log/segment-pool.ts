@@ -12,10 +12,10 @@
  */
 
 import { join } from "node:path";
-import { type Disk, unlessMissing, zeroFill } from "../../common/disk.js";
-import { asJob } from "../../common/job-notes.js";
-import { roundUp } from "./record.js";
-import type { SpareFile } from "./segment-file.js";
+import { type Disk, unlessMissing, zeroFill } from "../../common/disk.ts";
+import { asJob } from "../../common/job-notes.ts";
+import { roundUp } from "./record.ts";
+import type { SpareFile } from "./segment-file.ts";
 
 /**
  * The maximum number of obsolete files that the Raft log keeps for reuse. Reuse avoids deleting one file and

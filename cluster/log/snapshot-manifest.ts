@@ -1,9 +1,9 @@
 /** Encodes and decodes a snapshot's manifest: a checksummed JSON document that lists the snapshot's files. */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../base/errors.js";
-import type { GroupId, SnapshotMeta } from "../base/types.js";
-import { isCount, objectFields, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
-import type { SnapshotFile } from "./snapshot-store.js";
+import { ClusterError } from "../base/errors.ts";
+import type { GroupId, SnapshotMeta } from "../base/types.ts";
+import { isCount, objectFields, parseJson, parseMeta, plainMeta } from "./snapshot-meta.ts";
+import type { SnapshotFile } from "./snapshot-store.ts";
 
 export const MANIFEST_NAME = "manifest.json";
 

@@ -3,7 +3,7 @@
  * (segment headers, snapshot markers and manifests), whose checksums cover it. The parsers return `null` for
  * a value of the wrong shape.
  */
-import type { ConfState, HardState, NodeId, Roster, RosterMember, SnapshotMeta } from "../base/types.js";
+import type { ConfState, HardState, NodeId, Roster, RosterMember, SnapshotMeta } from "../base/types.ts";
 
 /**
  * Returns a deep copy of snapshot metadata for serialization, without any extra properties of the caller's

@@ -4,8 +4,8 @@
  * into place, so a snapshot appears atomically. file-snapshot-store.ts implements the interface on disk, and
  * test/support in memory.
  */
-import type { Pace } from "../../common/disk.js";
-import type { SnapshotMeta } from "../base/types.js";
+import type { Pace } from "../../common/disk.ts";
+import type { SnapshotMeta } from "../base/types.ts";
 
 /**
  * Receives the files of a snapshot that is being written. File names match `[a-z0-9.-]+`, and there are no

@@ -10,11 +10,11 @@
  * 3. A process that is refused as a duplicate stops, unless it is the older one and some peer accepts it.
  *    Exactly one therefore stops even if the peers have accepted different processes.
  */
-import type { NodeId } from "../base/types.js";
-import { type HandshakeSelf, isSameProcess, type PeerProcess, type ProcessIdentity } from "./handshake.js";
-import { type IdentifyOptions, identify } from "./identify.js";
-import type { TransportTimings } from "./timings.js";
-import type { Duplicate } from "./transport.js";
+import type { NodeId } from "../base/types.ts";
+import { type HandshakeSelf, isSameProcess, type PeerProcess, type ProcessIdentity } from "./handshake.ts";
+import { type IdentifyOptions, identify } from "./identify.ts";
+import type { TransportTimings } from "./timings.ts";
+import type { Duplicate } from "./transport.ts";
 
 export interface DuplicatesOptions extends Pick<IdentifyOptions, "resolve" | "ticker"> {
   readonly self: () => HandshakeSelf;

@@ -16,10 +16,10 @@
  * received frame is copied only if it spans several socket reads.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../base/errors.js";
-import type { GroupId } from "../base/types.js";
-import { decodeRaftMessage, encodeRaftMessageParts } from "./message-codec.js";
-import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport.js";
+import { ClusterError } from "../base/errors.ts";
+import type { GroupId } from "../base/types.ts";
+import { decodeRaftMessage, encodeRaftMessageParts } from "./message-codec.ts";
+import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport.ts";
 
 /**
  * The newest version of the peer protocol that this release supports. The version covers the frames and the

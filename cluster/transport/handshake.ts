@@ -26,10 +26,10 @@
  * each other, and the connection then closes.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import { isReplacementId, isSameOrReplacementId } from "../base/replacement-ids.js";
-import { isNodeId, type NodeId } from "../base/types.js";
-import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFrameJson } from "./frame-codec.js";
-import type { CallParams, Lane } from "./transport.js";
+import { isReplacementId, isSameOrReplacementId } from "../base/replacement-ids.ts";
+import { isNodeId, type NodeId } from "../base/types.ts";
+import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFrameJson } from "./frame-codec.ts";
+import type { CallParams, Lane } from "./transport.ts";
 
 /**
  * The reason why a handshake was rejected. All codes except `peer_unauthorized` are revealed only to a peer

@@ -1,10 +1,10 @@
 /** Finds out which process answers at a peer address, with a handshake that never becomes a link. */
-import type { NodeId, Timers } from "../base/types.js";
-import { encodeLinkFrame, WireKind } from "./frame-codec.js";
-import { DialerHandshake, type HandshakeSelf, type ProcessIdentity } from "./handshake.js";
-import { PeerConnection } from "./peer-connection.js";
-import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.js";
-import { bindingOf, dialTls } from "./peer-tls.js";
+import type { NodeId, Timers } from "../base/types.ts";
+import { encodeLinkFrame, WireKind } from "./frame-codec.ts";
+import { DialerHandshake, type HandshakeSelf, type ProcessIdentity } from "./handshake.ts";
+import { PeerConnection } from "./peer-connection.ts";
+import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.ts";
+import { bindingOf, dialTls } from "./peer-tls.ts";
 
 export interface IdentifyOptions {
   readonly self: HandshakeSelf;

@@ -9,17 +9,17 @@
  *     entries   u32 count, then for each log entry: f64 term, f64 index, u8 type, u32 length + data
  */
 
-import { ClusterError } from "../base/errors.js";
+import { ClusterError } from "../base/errors.ts";
 import {
   EntryKind,
   PEER_MESSAGE_KINDS,
   type PeerMessage,
   type RaftEntry,
   type SnapshotMeta,
-} from "../base/types.js";
-import { readWholeNumber } from "../base/whole-numbers.js";
-import { isChangeData } from "../log/change-data.js";
-import { parseJson, parseMeta } from "../log/snapshot-meta.js";
+} from "../base/types.ts";
+import { readWholeNumber } from "../base/whole-numbers.ts";
+import { isChangeData } from "../log/change-data.ts";
+import { parseJson, parseMeta } from "../log/snapshot-meta.ts";
 
 /** The version of the Raft message format. Messages with any other version are rejected. */
 const MESSAGE_VERSION = 1;

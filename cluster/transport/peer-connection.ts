@@ -2,9 +2,9 @@
  * Wraps an inbound or outbound peer socket. It splits the input into frames, combines output buffers into one
  * write, and reports the close exactly once.
  */
-import { ClusterError } from "../base/errors.js";
-import { FrameDecoder, HANDSHAKE_BODY_BYTES_MAX, type WireFrame } from "./frame-codec.js";
-import type { PeerSocket } from "./peer-sockets.js";
+import { ClusterError } from "../base/errors.ts";
+import { FrameDecoder, HANDSHAKE_BODY_BYTES_MAX, type WireFrame } from "./frame-codec.ts";
+import type { PeerSocket } from "./peer-sockets.ts";
 
 export interface ConnectionEvents {
   /** Called whenever data arrives, even if it is only part of a frame. */

@@ -7,15 +7,15 @@
  * the frame is dropped: it would be stale, and both Raft and RPC callers retry.
  */
 
-import { isReplacementId } from "../base/replacement-ids.js";
-import type { NodeId, Timers } from "../base/types.js";
+import { isReplacementId } from "../base/replacement-ids.ts";
+import type { NodeId, Timers } from "../base/types.ts";
 import {
   type EncodedFrame,
   encodeLinkFrame,
   malformedFrame,
   type WireFrame,
   WireKind,
-} from "./frame-codec.js";
+} from "./frame-codec.ts";
 import {
   DialerHandshake,
   type HandshakeRefusalCode,
@@ -26,13 +26,13 @@ import {
   type ProcessIdentity,
   type Refusal,
   refusalText,
-} from "./handshake.js";
-import { PeerConnection } from "./peer-connection.js";
-import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.js";
-import { bindingOf, dialTls } from "./peer-tls.js";
-import { PeerSendQueue } from "./send-queue.js";
-import { LANE_BYTES_MAX, type TransportTimings } from "./timings.js";
-import type { Lane } from "./transport.js";
+} from "./handshake.ts";
+import { PeerConnection } from "./peer-connection.ts";
+import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.ts";
+import { bindingOf, dialTls } from "./peer-tls.ts";
+import { PeerSendQueue } from "./send-queue.ts";
+import { LANE_BYTES_MAX, type TransportTimings } from "./timings.ts";
+import type { Lane } from "./transport.ts";
 
 /**
  * The maximum bytes passed to the socket in one write. The rest stays in the send queue, where it can still

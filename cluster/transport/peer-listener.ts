@@ -7,8 +7,8 @@
  * The handshake reveals this node's identity, but nothing about the other members.
  */
 
-import type { NodeId } from "../base/types.js";
-import type { Duplicates } from "./duplicates.js";
+import type { NodeId } from "../base/types.ts";
+import type { Duplicates } from "./duplicates.ts";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -16,7 +16,7 @@ import {
   malformedFrame,
   type WireFrame,
   WireKind,
-} from "./frame-codec.js";
+} from "./frame-codec.ts";
 import {
   AcceptorHandshake,
   type Admit,
@@ -26,12 +26,12 @@ import {
   isSameProcess,
   type ProcessIdentity,
   refusalText,
-} from "./handshake.js";
-import { isMalformedFrame, PeerConnection } from "./peer-connection.js";
-import { listenForPeers, type PeerServer, type PeerSocket } from "./peer-sockets.js";
-import { acceptTls, bindingOf, isTlsFailure } from "./peer-tls.js";
-import { HANDSHAKES_MAX, type TransportTimings } from "./timings.js";
-import type { Lane, PeerFrame } from "./transport.js";
+} from "./handshake.ts";
+import { isMalformedFrame, PeerConnection } from "./peer-connection.ts";
+import { listenForPeers, type PeerServer, type PeerSocket } from "./peer-sockets.ts";
+import { acceptTls, bindingOf, isTlsFailure } from "./peer-tls.ts";
+import { HANDSHAKES_MAX, type TransportTimings } from "./timings.ts";
+import type { Lane, PeerFrame } from "./transport.ts";
 
 const PONG = encodeLinkFrame(WireKind.Pong, new Uint8Array(0));
 

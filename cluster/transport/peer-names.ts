@@ -5,8 +5,8 @@
  * The system runs only a few lookups at a time, and an unanswered one takes many seconds. Repeated lookups of
  * one bad name could otherwise block all others, and cut this node off from healthy peers.
  */
-import { systemCode } from "../../common/errors.js";
-import type { HostAddresses, PeerNameResolver } from "./peer-sockets.js";
+import { systemCode } from "../../common/errors.ts";
+import type { HostAddresses, PeerNameResolver } from "./peer-sockets.ts";
 
 export class PeerNames {
   readonly #resolve: PeerNameResolver;

@@ -2,7 +2,7 @@
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { ClusterError } from "../base/errors.js";
+import { ClusterError } from "../base/errors.ts";
 
 /** A connection between two nodes. */
 export type PeerSocket = Socket;

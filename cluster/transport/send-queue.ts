@@ -3,7 +3,7 @@
  * they are sent, because a write costs about as much as copying 64 KiB. Large buffers are sent without
  * copying.
  */
-import type { EncodedFrame } from "./frame-codec.js";
+import type { EncodedFrame } from "./frame-codec.ts";
 
 /** Queued buffers smaller than this are concatenated with their neighbors before they are written. */
 const JOINED_PART_BYTES_MAX = 16 * 1024;

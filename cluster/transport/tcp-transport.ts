@@ -8,12 +8,12 @@
  * the authenticated peer.
  */
 
-import { assertInvariant } from "../../common/errors.js";
-import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
-import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import type { NodeId, Timers } from "../base/types.js";
-import { Duplicates } from "./duplicates.js";
-import { encodeFrame } from "./frame-codec.js";
+import { assertInvariant } from "../../common/errors.ts";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.ts";
+import { RateLimitedLog } from "../../common/rate-limited-log.ts";
+import type { NodeId, Timers } from "../base/types.ts";
+import { Duplicates } from "./duplicates.ts";
+import { encodeFrame } from "./frame-codec.ts";
 import type {
   Admit,
   HandshakeRefusalCode,
@@ -23,13 +23,13 @@ import type {
   ProbeResult,
   ProcessIdentity,
   Refusal,
-} from "./handshake.js";
-import { PeerLink } from "./peer-link.js";
-import { PeerListener } from "./peer-listener.js";
-import { PeerNames } from "./peer-names.js";
-import type { PeerNameResolver } from "./peer-sockets.js";
-import { resolveName } from "./peer-sockets.js";
-import { DEFAULT_TIMINGS, type TransportTimings } from "./timings.js";
+} from "./handshake.ts";
+import { PeerLink } from "./peer-link.ts";
+import { PeerListener } from "./peer-listener.ts";
+import { PeerNames } from "./peer-names.ts";
+import type { PeerNameResolver } from "./peer-sockets.ts";
+import { resolveName } from "./peer-sockets.ts";
+import { DEFAULT_TIMINGS, type TransportTimings } from "./timings.ts";
 import {
   type Duplicate,
   type Lane,
@@ -37,7 +37,7 @@ import {
   type PeerFrame,
   type PeerView,
   type Transport,
-} from "./transport.js";
+} from "./transport.ts";
 
 export interface TcpTransportOptions {
   /** The id of this node. */

@@ -1,5 +1,5 @@
 /** The timings and limits of the TCP transport. */
-import type { Lane } from "./transport.js";
+import type { Lane } from "./transport.ts";
 
 export interface TransportTimings {
   /** The interval at which connection timeouts are checked. */

@@ -4,7 +4,7 @@
  * passes on unchanged and a network transport encodes (frame-codec.ts). tcp-transport.ts implements the
  * interface over TCP and test/support in memory, and the same contract tests run on both.
  */
-import type { GroupId, NodeId, PeerMessage } from "../base/types.js";
+import type { GroupId, NodeId, PeerMessage } from "../base/types.ts";
 
 export interface RaftFrame {
   readonly kind: "raft";

@@ -7,17 +7,17 @@
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { History } from "../campaigns/harness/history.js";
-import { publishDuring } from "../campaigns/harness/publishers.js";
-import { Cluster } from "../lib/cluster.js";
-import type { ClusterNode } from "../lib/cluster-node.js";
-import { fillWithNoise, LINES_PER_MIB } from "../lib/fill.js";
-import { HttpConnection } from "../lib/http-client.js";
-import { Options } from "../lib/options.js";
-import { builtFile } from "../lib/paths.js";
-import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
-import { formatMs, renderText } from "../lib/table.js";
-import { LoopbackTestbed } from "../lib/testbed.js";
+import { History } from "../campaigns/harness/history.ts";
+import { publishDuring } from "../campaigns/harness/publishers.ts";
+import { Cluster } from "../lib/cluster.ts";
+import type { ClusterNode } from "../lib/cluster-node.ts";
+import { fillWithNoise, LINES_PER_MIB } from "../lib/fill.ts";
+import { HttpConnection } from "../lib/http-client.ts";
+import { Options } from "../lib/options.ts";
+import { builtFile } from "../lib/paths.ts";
+import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.ts";
+import { formatMs, renderText } from "../lib/table.ts";
+import { LoopbackTestbed } from "../lib/testbed.ts";
 
 /** The `--snapshot-log-bytes` of each case. The large value keeps the missed entries in the log, and the small one forces a snapshot. */
 const LOG_KEPT = { log: "64GiB", snapshot: "32MiB" } as const;

@@ -1,11 +1,11 @@
 /** Runs benchmarks against other servers or an older build. The options are in docs/internals/benchmarks.md. */
 
-import { Options } from "../lib/options.js";
-import { runMain } from "../lib/support.js";
-import { KEYS } from "./contestants.js";
-import { PART_NAMES, runPart } from "./parts/catalogue.js";
-import { isProved, type Row } from "./report.js";
-import type { Settings } from "./rounds.js";
+import { Options } from "../lib/options.ts";
+import { runMain } from "../lib/support.ts";
+import { KEYS } from "./contestants.ts";
+import { PART_NAMES, runPart } from "./parts/catalogue.ts";
+import { isProved, type Row } from "./report.ts";
+import type { Settings } from "./rounds.ts";
 
 const SIZES = [
   "subs",

@@ -1,16 +1,16 @@
 /** Starts the servers that a benchmark compares (the contestants). Each has its default configuration, except where noted. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { Child, type SpawnOptions } from "../lib/children.js";
-import { UndoList } from "../lib/commands.js";
-import { output, residentMib } from "../lib/machine.js";
-import { builtFile, findProgram, repositoryRoot } from "../lib/paths.js";
-import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
-import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
-import type { Certificate } from "../lib/tls.js";
-import { copyFullStore, limitFlags, watchLimit } from "./full-store.js";
-import { CENTRIFUGO_SECRET } from "./loaders/fleet/stream-clients.js";
-import { OLD, OURS } from "./report.js";
+import { Child, type SpawnOptions } from "../lib/children.ts";
+import { UndoList } from "../lib/commands.ts";
+import { output, residentMib } from "../lib/machine.ts";
+import { builtFile, findProgram, repositoryRoot } from "../lib/paths.ts";
+import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.ts";
+import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.ts";
+import type { Certificate } from "../lib/tls.ts";
+import { copyFullStore, limitFlags, watchLimit } from "./full-store.ts";
+import { CENTRIFUGO_SECRET } from "./loaders/fleet/stream-clients.ts";
+import { OLD, OURS } from "./report.ts";
 
 export const SERVER_CPU = 0;
 export const LOAD_CPU = 1;

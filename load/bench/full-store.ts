@@ -11,10 +11,10 @@ import {
   statSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { metricOf } from "../lib/http-client.js";
-import { type Address, type Server, type ServerOptions, startServer } from "../lib/server.js";
-import { temporaryDirectory, waitUntil } from "../lib/support.js";
-import { fill } from "./history/fill.js";
+import { metricOf } from "../lib/http-client.ts";
+import { type Address, type Server, type ServerOptions, startServer } from "../lib/server.ts";
+import { temporaryDirectory, waitUntil } from "../lib/support.ts";
+import { fill } from "./history/fill.ts";
 
 const MIB = 2 ** 20;
 /** The retention limit of the published results. It is explicit, because the default depends on the disk. */

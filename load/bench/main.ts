@@ -1,5 +1,5 @@
 /** `npm run bench` lists and starts the benchmarks. docs/internals/benchmarks.md describes their options and the servers they compare. */
-import { launch, type Program } from "../lib/launcher.js";
+import { launch, type Program } from "../lib/launcher.ts";
 
 function comparison(parts: string, summary: string): Program {
   return { file: "load/bench/compare.js", args: ["--parts", parts], summary };

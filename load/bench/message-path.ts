@@ -12,12 +12,12 @@ import { readFileSync } from "node:fs";
 import type { Profiler } from "node:inspector";
 import { fileURLToPath } from "node:url";
 import { WebSocket } from "ws";
-import { PUBLISH, pubackPacket, publishPacket, readPublish } from "../lib/mqtt-packets.js";
-import { connectMqtt, type MqttOptions } from "../lib/mqtt-socket.js";
-import { Options } from "../lib/options.js";
-import { type Address, startServer } from "../lib/server.js";
-import { groupBy, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
-import { formatNumber } from "../lib/table.js";
+import { PUBLISH, pubackPacket, publishPacket, readPublish } from "../lib/mqtt-packets.ts";
+import { connectMqtt, type MqttOptions } from "../lib/mqtt-socket.ts";
+import { Options } from "../lib/options.ts";
+import { type Address, startServer } from "../lib/server.ts";
+import { groupBy, removeDirectory, runMain, temporaryDirectory } from "../lib/support.ts";
+import { formatNumber } from "../lib/table.ts";
 
 const WARM_UP_MESSAGES = 100;
 const MESSAGES = 2_000;

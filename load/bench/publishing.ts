@@ -5,11 +5,11 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { Options } from "../lib/options.js";
-import { startServer } from "../lib/server.js";
-import { percentile } from "../lib/statistics.js";
-import { removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
-import { renderText } from "../lib/table.js";
+import { Options } from "../lib/options.ts";
+import { startServer } from "../lib/server.ts";
+import { percentile } from "../lib/statistics.ts";
+import { removeDirectory, runMain, temporaryDirectory } from "../lib/support.ts";
+import { renderText } from "../lib/table.ts";
 
 interface Client {
   publish(topic: string, payload: string, options: object): Promise<{ readonly offset: number }>;

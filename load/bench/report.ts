@@ -1,6 +1,6 @@
 /** Summarises samples as medians and ranges, and compares Jangada with other servers or with an older build. */
-import { median } from "../lib/statistics.js";
-import { formatNumber, formatPercent, type Table } from "../lib/table.js";
+import { median } from "../lib/statistics.ts";
+import { formatNumber, formatPercent, type Table } from "../lib/table.ts";
 
 const unit =
   (name: string) =>

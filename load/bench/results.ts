@@ -1,17 +1,17 @@
 /** `npm run results`: measures the workloads of the results page, and draws it. See docs/internals/benchmarks.md. */
 import { mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { describeCommit, describeMachine } from "../lib/machine.js";
-import { Options } from "../lib/options.js";
-import { builtFile, findProgram, repositoryRoot } from "../lib/paths.js";
-import { runMain } from "../lib/support.js";
-import { measureCosts, ROW_SECONDS, SELECTORS } from "./costs/run.js";
-import { PEERS } from "./costs/servers.js";
-import { hasFailed } from "./costs/table.js";
-import { STORE_MIB } from "./full-store.js";
-import { PART_NAMES, PARTS, type PartName, runPart } from "./parts/catalogue.js";
-import { isProved, OURS, proofOf, type Row } from "./report.js";
-import { PAGE_FILE, pageFiles } from "./results/page.js";
+import { describeCommit, describeMachine } from "../lib/machine.ts";
+import { Options } from "../lib/options.ts";
+import { builtFile, findProgram, repositoryRoot } from "../lib/paths.ts";
+import { runMain } from "../lib/support.ts";
+import { measureCosts, ROW_SECONDS, SELECTORS } from "./costs/run.ts";
+import { PEERS } from "./costs/servers.ts";
+import { hasFailed } from "./costs/table.ts";
+import { STORE_MIB } from "./full-store.ts";
+import { PART_NAMES, PARTS, type PartName, runPart } from "./parts/catalogue.ts";
+import { isProved, OURS, proofOf, type Row } from "./report.ts";
+import { PAGE_FILE, pageFiles } from "./results/page.ts";
 import {
   type Conditions,
   isCurrent,
@@ -19,7 +19,7 @@ import {
   readMeasurements,
   saveCosts,
   saveMeasurement,
-} from "./results/samples.js";
+} from "./results/samples.ts";
 
 const ROUNDS = 3;
 const SECONDS = 20;

@@ -1,11 +1,11 @@
 /** Runs a benchmark. The servers take turns in each round, so that noise on the machine affects all of them. */
 import { readlinkSync } from "node:fs";
-import { Loader } from "../lib/loader.js";
-import type { Options } from "../lib/options.js";
-import type { Panel } from "./chart.js";
-import type { Timing } from "./clients/meter.js";
-import { type Contestant, Group, type NodeSettings } from "./contestants.js";
-import { type Columns, describeSample, type Figure, type Row, type Sample } from "./report.js";
+import { Loader } from "../lib/loader.ts";
+import type { Options } from "../lib/options.ts";
+import type { Panel } from "./chart.ts";
+import type { Timing } from "./clients/meter.ts";
+import { type Contestant, Group, type NodeSettings } from "./contestants.ts";
+import { type Columns, describeSample, type Figure, type Row, type Sample } from "./report.ts";
 
 export interface Settings extends NodeSettings {
   readonly rounds: number;

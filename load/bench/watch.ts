@@ -3,14 +3,14 @@
  * complete, and the CPU time of one change in a small and in a large map.
  */
 import { resolve } from "node:path";
-import { Jangada } from "../../clients/js/src/index.js";
-import { cpuTimer } from "../lib/machine.js";
-import { Options } from "../lib/options.js";
-import { startServer } from "../lib/server.js";
-import { percentile } from "../lib/statistics.js";
-import { removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
-import { renderText } from "../lib/table.js";
-import { publishAll } from "./costs/used-node.js";
+import { Jangada } from "../../clients/js/src/index.ts";
+import { cpuTimer } from "../lib/machine.ts";
+import { Options } from "../lib/options.ts";
+import { startServer } from "../lib/server.ts";
+import { percentile } from "../lib/statistics.ts";
+import { removeDirectory, runMain, temporaryDirectory } from "../lib/support.ts";
+import { renderText } from "../lib/table.ts";
+import { publishAll } from "./costs/used-node.ts";
 
 const SIZES = [100, 10_000, 100_000];
 const CHANGES = 300;

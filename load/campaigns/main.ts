@@ -2,8 +2,8 @@
 
 import { accessSync } from "node:fs";
 import { join } from "node:path";
-import { launch, type Program } from "../lib/launcher.js";
-import { repositoryRoot } from "../lib/paths.js";
+import { launch, type Program } from "../lib/launcher.ts";
+import { repositoryRoot } from "../lib/paths.ts";
 
 interface Campaign extends Program {
   /** How CI runs the campaign: either the options of each short run, or the test or script that covers its code. */

@@ -4,16 +4,16 @@
  * our own, against a new node or a running broker. It exits with 1 if a failure is not a listed deviation.
  */
 import { writeFileSync } from "node:fs";
-import { Options } from "../lib/options.js";
-import { type Address, startEdge, startServer } from "../lib/server.js";
-import { runMain, setDeadline, temporaryDirectory } from "../lib/support.js";
-import { renderText } from "../lib/table.js";
-import { runClientSession } from "./client-session/suite.js";
-import { CLIENT_SESSION, MQTTJS_TESTS, PAHO_5, PAHO_311, SEQUENCES } from "./deviations.js";
-import { runMqttjs } from "./mqttjs/suite.js";
-import { PAHO_FLAGS, runPaho } from "./paho/suite.js";
-import { notRun, type SuiteReport, verdictOf } from "./report.js";
-import { runSequences } from "./sequences/suite.js";
+import { Options } from "../lib/options.ts";
+import { type Address, startEdge, startServer } from "../lib/server.ts";
+import { runMain, setDeadline, temporaryDirectory } from "../lib/support.ts";
+import { renderText } from "../lib/table.ts";
+import { runClientSession } from "./client-session/suite.ts";
+import { CLIENT_SESSION, MQTTJS_TESTS, PAHO_5, PAHO_311, SEQUENCES } from "./deviations.ts";
+import { runMqttjs } from "./mqttjs/suite.ts";
+import { PAHO_FLAGS, runPaho } from "./paho/suite.ts";
+import { notRun, type SuiteReport, verdictOf } from "./report.ts";
+import { runSequences } from "./sequences/suite.ts";
 
 const SUITES = ["paho-3.1.1", "paho-5", "sequences", "client-session", "mqttjs"] as const;
 type Suite = (typeof SUITES)[number];

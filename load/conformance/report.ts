@@ -1,7 +1,7 @@
 /** The report of a conformance run: one row for each suite, then each failure by name. */
-import { groupBy } from "../lib/support.js";
-import type { Table } from "../lib/table.js";
-import { type Deviation, deviationOf } from "./deviations.js";
+import { groupBy } from "../lib/support.ts";
+import type { Table } from "../lib/table.ts";
+import { type Deviation, deviationOf } from "./deviations.ts";
 
 export interface Failure {
   /** The test's own name, with the file or group in front where that is needed to find it. */

@@ -1,5 +1,5 @@
 /** Creates users and grants for the benchmarks and campaigns, through the HTTP API. */
-import { delay } from "./support.js";
+import { delay } from "./support.ts";
 
 export interface Account {
   readonly name: string;

@@ -1,8 +1,8 @@
 /** Sends requests to a cluster whose nodes may be down, and retries them at other nodes. */
-import type { Cluster } from "./cluster.js";
-import { JSON_BODY } from "./consumer-api.js";
-import { type Answer, type HistoryRecord, HttpConnection, readHistory } from "./http-client.js";
-import { delay } from "./support.js";
+import type { Cluster } from "./cluster.ts";
+import { JSON_BODY } from "./consumer-api.ts";
+import { type Answer, type HistoryRecord, HttpConnection, readHistory } from "./http-client.ts";
+import { delay } from "./support.ts";
 
 const RETRY_MS = 100;
 

@@ -1,7 +1,7 @@
 /** Launches Chromium with Playwright, for the browser tests and the screenshots. */
 import { existsSync } from "node:fs";
 import { type Browser, type BrowserContext, chromium } from "playwright-core";
-import { findProgram } from "./paths.js";
+import { findProgram } from "./paths.ts";
 
 /** The browser to launch. The headless shell comes first, because it needs half the CPU time of the full browser. */
 const EXECUTABLE = process.env["CHROMIUM"] ?? findProgram("chromium-headless-shell") ?? "/usr/bin/chromium";

@@ -1,8 +1,8 @@
 /** A testbed on loopback with a cluster secret, in which each node can be switched to another build. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Account } from "./accounts.js";
-import { LoopbackTestbed, type Place } from "./testbed.js";
+import type { Account } from "./accounts.ts";
+import { LoopbackTestbed, type Place } from "./testbed.ts";
 
 export class BuildTestbed extends LoopbackTestbed {
   /** The user that requests to the nodes log in as. */

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { createInterface } from "node:readline";
-import { findProgram } from "./paths.js";
+import { findProgram } from "./paths.ts";
 
 const TAIL_LINES = 20;
 /** The running children, each with the signal that it gets when this process exits. */

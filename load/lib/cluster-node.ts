@@ -1,9 +1,9 @@
 /** One member or edge of a cluster under test: a real process that can be started, killed, paused and queried. */
 import { appendFileSync } from "node:fs";
-import type { Child } from "./children.js";
-import { HttpConnection, metricOf } from "./http-client.js";
-import { type Address, type Server, type ServerOptions, spawnServer, startServer } from "./server.js";
-import type { Place } from "./testbed.js";
+import type { Child } from "./children.ts";
+import { HttpConnection, metricOf } from "./http-client.ts";
+import { type Address, type Server, type ServerOptions, spawnServer, startServer } from "./server.ts";
+import type { Place } from "./testbed.ts";
 
 /** The response of `GET /cluster`. */
 export interface ClusterStatus {

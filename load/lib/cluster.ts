@@ -1,9 +1,9 @@
 /** A cluster of real processes. It can be started, grown and shrunk, and polled until all its nodes agree. */
-import { ClusterNode, type ClusterStatus } from "./cluster-node.js";
-import { type Answer, HttpConnection } from "./http-client.js";
-import { type Address, edgeFlags } from "./server.js";
-import { delay, waitUntil } from "./support.js";
-import type { Place, Testbed } from "./testbed.js";
+import { ClusterNode, type ClusterStatus } from "./cluster-node.ts";
+import { type Answer, HttpConnection } from "./http-client.ts";
+import { type Address, edgeFlags } from "./server.ts";
+import { delay, waitUntil } from "./support.ts";
+import type { Place, Testbed } from "./testbed.ts";
 
 export interface ClusterOptions {
   readonly size: number;

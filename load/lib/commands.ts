@@ -1,7 +1,7 @@
 /** Runs system commands such as `ip` and `mount`, and undoes their effects at exit. */
 import { execFile, execFileSync } from "node:child_process";
-import { hookExit } from "./children.js";
-import { findProgram } from "./paths.js";
+import { hookExit } from "./children.ts";
+import { findProgram } from "./paths.ts";
 
 /** Runs a program and resolves with its output. Rejects with its error output. */
 export function runCommand(program: string, ...args: readonly string[]): Promise<string> {

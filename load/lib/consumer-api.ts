@@ -1,5 +1,5 @@
 /** Calls the HTTP routes of job consumers, as a worker or an operator would. */
-import type { HistoryRecord, HttpConnection } from "./http-client.js";
+import type { HistoryRecord, HttpConnection } from "./http-client.ts";
 
 export interface PulledJob extends HistoryRecord {
   readonly receipt: string;

@@ -3,8 +3,8 @@
  * The bytes are valid only until the callback returns.
  */
 import type { OnReadOpts, Socket } from "node:net";
-import type { Address } from "./server.js";
-import { dial, openEvent } from "./tls.js";
+import type { Address } from "./server.ts";
+import { dial, openEvent } from "./tls.ts";
 
 const sharedBuffer = Buffer.allocUnsafeSlow(1024 * 1024);
 

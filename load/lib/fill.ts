@@ -1,6 +1,6 @@
-import { HttpConnection } from "./http-client.js";
-import { noise } from "./noise.js";
-import type { Address } from "./server.js";
+import { HttpConnection } from "./http-client.ts";
+import { noise } from "./noise.ts";
+import type { Address } from "./server.ts";
 
 export const LINES_PER_MIB = 64;
 

@@ -1,8 +1,8 @@
 /** Decides whether a figure still grows at the end of a long run, from its slope over the second half. It does no I/O. */
-import { type Point, slopeWithin } from "./slope.js";
-import { median } from "./statistics.js";
-import { groupBy } from "./support.js";
-import { formatNumber, type Table } from "./table.js";
+import { type Point, slopeWithin } from "./slope.ts";
+import { median } from "./statistics.ts";
+import { groupBy } from "./support.ts";
+import { formatNumber, type Table } from "./table.ts";
 
 /** The shortest run that can be checked for growth. In a shorter run, a node is still filling its caches and files in the second half. */
 export const GROWTH_MINUTES_MIN = 15;

@@ -1,7 +1,7 @@
 /** The HTTP client of the load programs. It sends requests one at a time over a kept-alive socket, and can read a topic's whole history. */
 import { Agent, type IncomingMessage, request } from "node:http";
-import { loginHeader } from "./accounts.js";
-import type { Address } from "./server.js";
+import { loginHeader } from "./accounts.ts";
+import type { Address } from "./server.ts";
 
 export interface Answer {
   readonly status: number;

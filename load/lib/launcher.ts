@@ -1,6 +1,6 @@
 /** `npm run campaign NAME` and `npm run bench NAME`: runs the named program in this process, or lists the programs. */
 import { pathToFileURL } from "node:url";
-import { builtFile } from "./paths.js";
+import { builtFile } from "./paths.ts";
 
 export interface Program {
   /** The path of the program, relative to dist/. */

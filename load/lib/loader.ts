@@ -3,8 +3,8 @@
  * JSON lines on standard input, and responds with one JSON line. It exits when its input ends, so it cannot outlive its parent.
  */
 import { createInterface } from "node:readline";
-import { Child } from "./children.js";
-import { builtFile } from "./paths.js";
+import { Child } from "./children.ts";
+import { builtFile } from "./paths.ts";
 
 interface Answer {
   readonly id: number;

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
-import { findProgram, repositoryRoot } from "./paths.js";
+import { findProgram, repositoryRoot } from "./paths.ts";
 
 const MIB = 1024 * 1024;
 /** Linux counts CPU time in hundredths of a second for user space (USER_HZ), on every architecture Node runs on. */

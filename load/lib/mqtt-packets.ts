@@ -3,7 +3,7 @@
  * Section numbers refer to the standard. A packet with `properties` is encoded for MQTT 5.0, and any other packet for
  * 3.1.1.
  */
-import type { Account } from "./accounts.js";
+import type { Account } from "./accounts.ts";
 
 export const CONNACK = 2;
 export const PUBLISH = 3;

@@ -1,7 +1,7 @@
 /** The fast MQTT client of the load programs. It connects and subscribes, and passes every other packet to its caller. */
 import type { Socket } from "node:net";
-import type { Account } from "./accounts.js";
-import { drainSocket } from "./drain-socket.js";
+import type { Account } from "./accounts.ts";
+import { drainSocket } from "./drain-socket.ts";
 import {
   CONNACK,
   connectPacket,
@@ -15,8 +15,8 @@ import {
   readPublish,
   SUBACK,
   subscribePacket,
-} from "./mqtt-packets.js";
-import type { Address } from "./server.js";
+} from "./mqtt-packets.ts";
+import type { Address } from "./server.ts";
 
 export interface MqttOptions extends Address {
   readonly clientId: string;

@@ -1,7 +1,7 @@
 /** Presence helpers for the load programs. They open a stream that marks a user as online, and read the stored presence events. */
-import { HttpConnection, readHistory } from "./http-client.js";
-import type { Address } from "./server.js";
-import { openSse, type SseStream } from "./sse-stream.js";
+import { HttpConnection, readHistory } from "./http-client.ts";
+import type { Address } from "./server.ts";
+import { openSse, type SseStream } from "./sse-stream.ts";
 
 function presencePath(topic: string, graceSeconds: number): string {
   return `/stream?topic=news&presence=${encodeURIComponent(topic)}&grace=${graceSeconds}`;

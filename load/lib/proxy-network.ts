@@ -2,9 +2,9 @@
  * A loopback network with a proxy on every link, so that links can be cut without root. As with TCP's retransmissions,
  * the bytes sent during a cut arrive when the link heals.
  */
-import type { Address } from "./server.js";
-import { TcpProxy } from "./tcp-proxy.js";
-import type { Cut, Place, Testbed } from "./testbed.js";
+import type { Address } from "./server.ts";
+import { TcpProxy } from "./tcp-proxy.ts";
+import type { Cut, Place, Testbed } from "./testbed.ts";
 
 /**
  * How a proxy learns which member has connected to it.

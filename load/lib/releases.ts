@@ -3,9 +3,9 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
-import { Child } from "./children.js";
-import { runCommand } from "./commands.js";
-import { findProgram, repositoryRoot } from "./paths.js";
+import { Child } from "./children.ts";
+import { runCommand } from "./commands.ts";
+import { findProgram, repositoryRoot } from "./paths.ts";
 
 /** The commit of each release, oldest first. */
 export const RELEASES: ReadonlyMap<string, string> = new Map([

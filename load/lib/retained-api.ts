@@ -2,8 +2,8 @@
 import { deepStrictEqual } from "node:assert";
 import type { MqttClient } from "mqtt";
 import type { IPubackPacket, IPubrecPacket, Packet } from "mqtt-packet";
-import { JSON_BODY } from "./consumer-api.js";
-import type { Answer, HistoryRecord, Request } from "./http-client.js";
+import { JSON_BODY } from "./consumer-api.ts";
+import type { Answer, HistoryRecord, Request } from "./http-client.ts";
 
 export type Ask = (request: Request) => Promise<Answer>;
 export type Expectation = { readonly version: string } | { readonly absent: boolean };

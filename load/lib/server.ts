@@ -1,7 +1,7 @@
 /** Runs the node under test as a real process, from the built program, by default on free ports of 127.0.0.1. */
-import type { Account } from "./accounts.js";
-import { Child } from "./children.js";
-import { builtFile } from "./paths.js";
+import type { Account } from "./accounts.ts";
+import { Child } from "./children.ts";
+import { builtFile } from "./paths.ts";
 
 export interface Address {
   readonly host: string;

@@ -1,8 +1,8 @@
 /** One parsed SSE stream. It does not reconnect. */
 import { request } from "node:http";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { loginHeader } from "./accounts.js";
-import type { Address } from "./server.js";
+import { loginHeader } from "./accounts.ts";
+import type { Address } from "./server.ts";
 
 export interface SseHandlers {
   readonly onEvent: (event: EventSourceMessage) => void;

@@ -1,8 +1,8 @@
 /** The network between clients and a server, as a TCP proxy on 127.0.0.1. It can delay, throttle, pause, drop and reset connections. */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
-import type { Address } from "./server.js";
-import { freePort } from "./support.js";
+import type { Address } from "./server.ts";
+import { freePort } from "./support.ts";
 
 const HOST = "127.0.0.1";
 const THROTTLE_MS_MIN = 10;

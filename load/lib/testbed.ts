@@ -2,8 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Address } from "./server.js";
-import { freePort } from "./support.js";
+import type { Address } from "./server.ts";
+import { freePort } from "./support.ts";
 
 /** The directions in which a node loses its peers: both, inbound or outbound. */
 export type Cut = "both" | "hearing" | "speaking";

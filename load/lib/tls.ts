@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { connect, type OnReadOpts, type Socket } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
-import { runCommand } from "./commands.js";
-import { builtFile } from "./paths.js";
-import type { Address } from "./server.js";
-import { temporaryDirectory } from "./support.js";
+import { runCommand } from "./commands.ts";
+import { builtFile } from "./paths.ts";
+import type { Address } from "./server.ts";
+import { temporaryDirectory } from "./support.ts";
 
 /** Paths of PEM files. */
 export interface Certificate {

@@ -2,7 +2,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { builtFile } from "./paths.js";
+import { builtFile } from "./paths.ts";
 
 export class WallClocks {
   readonly #file: string;

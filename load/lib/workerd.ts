@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { build } from "esbuild";
-import { Child } from "./children.js";
+import { Child } from "./children.ts";
 
 const VERSION = "1.20261217.1";
 const COMPATIBILITY_DATE = "2026-12-01";

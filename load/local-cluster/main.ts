@@ -6,13 +6,13 @@
 import { closeSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { isatty } from "node:tty";
-import { handleSignalsYourself } from "../lib/children.js";
-import { Options } from "../lib/options.js";
-import { runMain } from "../lib/support.js";
-import { KEY_HELP, type KeyCommand, KeyReader } from "./keys.js";
-import { Member } from "./member.js";
-import { type ClusterOptions, claimDirectory, planNodes, portComplaint, takenPort } from "./plan.js";
-import { PlainScreen, TerminalScreen } from "./screen.js";
+import { handleSignalsYourself } from "../lib/children.ts";
+import { Options } from "../lib/options.ts";
+import { runMain } from "../lib/support.ts";
+import { KEY_HELP, type KeyCommand, KeyReader } from "./keys.ts";
+import { Member } from "./member.ts";
+import { type ClusterOptions, claimDirectory, planNodes, portComplaint, takenPort } from "./plan.ts";
+import { PlainScreen, TerminalScreen } from "./screen.ts";
 
 const ASK_EVERY_MS = 1_000;
 const PLAIN_EVERY_MS = 3_000;

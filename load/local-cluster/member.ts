@@ -1,10 +1,10 @@
 /** One node of the cluster on this machine: its process, its log file, and its last status. */
 import { createWriteStream, type WriteStream } from "node:fs";
-import { Child } from "../lib/children.js";
-import { builtFile } from "../lib/paths.js";
-import type { Deed } from "./keys.js";
-import { HOST, type PlannedNode } from "./plan.js";
-import { type NodeStatus, type ProcessState, warningIn } from "./screen.js";
+import { Child } from "../lib/children.ts";
+import { builtFile } from "../lib/paths.ts";
+import type { Deed } from "./keys.ts";
+import { HOST, type PlannedNode } from "./plan.ts";
+import { type NodeStatus, type ProcessState, warningIn } from "./screen.ts";
 
 /** The Raft state that one node reports. */
 export interface GroupView {

@@ -1,5 +1,5 @@
 /** The status of the cluster as text, one line for each node. A terminal is redrawn in place; other outputs get the lines when they change. */
-import { formatNumber } from "../lib/table.js";
+import { formatNumber } from "../lib/table.ts";
 
 /** The state of a node's process. */
 export type ProcessState = "starting" | "up" | "silent" | "paused" | "stopping" | "dead";

@@ -5,12 +5,12 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import type { Page } from "playwright-core";
-import { type Account, Administrator, basic } from "../lib/accounts.js";
-import type { Pulled } from "../lib/consumer-api.js";
-import { type Server, startServer } from "../lib/server.js";
-import { delay, seededRandom } from "../lib/support.js";
-import { CAMERA, DEAD, METER, readingsAt, zigbee } from "./devices.js";
-import { publish, writePast } from "./past.js";
+import { type Account, Administrator, basic } from "../lib/accounts.ts";
+import type { Pulled } from "../lib/consumer-api.ts";
+import { type Server, startServer } from "../lib/server.ts";
+import { delay, seededRandom } from "../lib/support.ts";
+import { CAMERA, DEAD, METER, readingsAt, zigbee } from "./devices.ts";
+import { publish, writePast } from "./past.ts";
 
 /** The names of the topics, clients and consumers that the screenshots show. */
 export interface Names {

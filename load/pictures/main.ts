@@ -7,14 +7,14 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Page } from "playwright-core";
-import { DESK, launchBrowser } from "../lib/browser.js";
-import { Options } from "../lib/options.js";
-import { repositoryRoot } from "../lib/paths.js";
-import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
-import { snapshotOf } from "./camera.js";
-import { HOUSE, House, LONG } from "./house.js";
-import { smallPng } from "./small-png.js";
-import { STEPS, viewsOf } from "./views.js";
+import { DESK, launchBrowser } from "../lib/browser.ts";
+import { Options } from "../lib/options.ts";
+import { repositoryRoot } from "../lib/paths.ts";
+import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.ts";
+import { snapshotOf } from "./camera.ts";
+import { HOUSE, House, LONG } from "./house.ts";
+import { smallPng } from "./small-png.ts";
+import { STEPS, viewsOf } from "./views.ts";
 
 const COMMON_PHONE = { width: 390, height: 844 };
 const README_SIZE = { width: 1_280, height: 830 };

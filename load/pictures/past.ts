@@ -1,10 +1,10 @@
 /** Fills a data directory with weeks of readings. A node timestamps messages itself, so its clock is fast-forwarded. */
 import { pathToFileURL } from "node:url";
 import mqtt from "mqtt";
-import { builtFile } from "../lib/paths.js";
-import { type Address, startServer } from "../lib/server.js";
-import { seededRandom } from "../lib/support.js";
-import { DEAD, type Reading, readingsAt, STATES, zigbee } from "./devices.js";
+import { builtFile } from "../lib/paths.ts";
+import { type Address, startServer } from "../lib/server.ts";
+import { seededRandom } from "../lib/support.ts";
+import { DEAD, type Reading, readingsAt, STATES, zigbee } from "./devices.ts";
 
 const DAY_MS = 86_400_000;
 const ROUNDS = 1_000;

@@ -1,7 +1,7 @@
 /** The URLs of the dashboard's views for the sample house. */
 import type { Page } from "playwright-core";
-import { CAMERA, DEAD, METER, zigbee } from "./devices.js";
-import type { Names } from "./house.js";
+import { CAMERA, DEAD, METER, zigbee } from "./devices.ts";
+import type { Names } from "./house.ts";
 
 const addressOf = (view: string, open: Record<string, string> | [string, string][] = {}): string =>
   `#/${view}?${new URLSearchParams(open)}`;

@@ -1,5 +1,5 @@
 /** The errors of MQTT, TLS and the PROXY protocol, in the same form as those of requests in errors.ts. */
-import type { ErrorRow } from "./errors.js";
+import type { ErrorRow } from "./errors.ts";
 
 /**
  * The errors that occur only over MQTT. They have no default message: the code that raises an error supplies

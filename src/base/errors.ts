@@ -486,7 +486,7 @@ export class ConfigError extends Error {
   }
 }
 
-export { assertInvariant, FatalError } from "../../common/errors.js";
+export { assertInvariant, FatalError } from "../../common/errors.ts";
 
 /**
  * The text of the `memory_full` error when a node has no memory for another connection, event stream or

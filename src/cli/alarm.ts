@@ -3,15 +3,15 @@
  * condition.
  */
 
-import type { Alarm, AlarmRule, Alarms, AlarmTopic } from "../../clients/js/src/administration/alarms.js";
-import { formatSpan, quoted } from "../../common/format.js";
-import { ConfigError } from "../base/errors.js";
-import { printable, toggle } from "../config/kinds.js";
-import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.js";
-import { counted, note, noteWarning, print, report, table } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { clientOf } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import type { Alarm, AlarmRule, Alarms, AlarmTopic } from "../../clients/js/src/administration/alarms.ts";
+import { formatSpan, quoted } from "../../common/format.ts";
+import { ConfigError } from "../base/errors.ts";
+import { printable, toggle } from "../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.ts";
+import { counted, note, noteWarning, print, report, table } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { clientOf } from "./remote/api.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = {
   silent: {

@@ -2,23 +2,23 @@
 
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { addressAt } from "../../clients/js/src/requests/address.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { formatNumber, formatSpan } from "../../common/format.js";
-import { ConfigError } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { systemRandom } from "../base/runtime/random.js";
-import { bytes, count, duration } from "../config/kinds.js";
-import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
-import { note, print } from "./base/output.js";
-import { ProgressLine } from "./base/progress.js";
-import { call } from "./remote/api.js";
-import { type ConnectionCredentials, credentialsFor, isAuthFailure } from "./remote/credentials.js";
-import { SILENCE_MS_MAX, topicPath } from "./remote/http.js";
-import { connectionFailure, failureOfResponse, timeoutFailure } from "./remote/http-failure.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
-import { clientTls } from "./tls/client-tls.js";
+import { addressAt } from "../../clients/js/src/requests/address.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { formatNumber, formatSpan } from "../../common/format.ts";
+import { ConfigError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { systemRandom } from "../base/runtime/random.ts";
+import { bytes, count, duration } from "../config/kinds.ts";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { note, print } from "./base/output.ts";
+import { ProgressLine } from "./base/progress.ts";
+import { call } from "./remote/api.ts";
+import { type ConnectionCredentials, credentialsFor, isAuthFailure } from "./remote/credentials.ts";
+import { SILENCE_MS_MAX, topicPath } from "./remote/http.ts";
+import { connectionFailure, failureOfResponse, timeoutFailure } from "./remote/http-failure.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
+import { clientTls } from "./tls/client-tls.ts";
 
 const options = {
   clients: {

@@ -3,34 +3,34 @@
  * import large libraries only with `import()`, and a node's code not at all.
  */
 
-import { access } from "./access/access.js";
-import { deny } from "./access/deny.js";
-import { grant, revoke } from "./access/grant.js";
-import { issuer } from "./access/issuer.js";
-import { token } from "./access/token.js";
-import { user } from "./access/user.js";
-import { alarm } from "./alarm.js";
-import type { CliCommand } from "./base/command.js";
-import { bench } from "./bench.js";
-import { clients } from "./clients/clients.js";
-import { cluster } from "./cluster.js";
-import { consumer } from "./consumers/consumer.js";
-import { delayedCommand } from "./consumers/delayed.js";
-import { damage } from "./damage.js";
-import { history } from "./history/history.js";
-import { series } from "./history/series.js";
-import { presence } from "./presence.js";
-import { pub } from "./pub/pub.js";
-import { request } from "./request.js";
-import { retention } from "./retention.js";
-import { schema } from "./schema.js";
-import { sessions } from "./sessions.js";
-import { share } from "./share.js";
-import { sub } from "./sub/sub.js";
-import { ticket } from "./ticket.js";
-import { top } from "./top/top.js";
-import { topics } from "./topics.js";
-import { trace } from "./trace.js";
+import { access } from "./access/access.ts";
+import { deny } from "./access/deny.ts";
+import { grant, revoke } from "./access/grant.ts";
+import { issuer } from "./access/issuer.ts";
+import { token } from "./access/token.ts";
+import { user } from "./access/user.ts";
+import { alarm } from "./alarm.ts";
+import type { CliCommand } from "./base/command.ts";
+import { bench } from "./bench.ts";
+import { clients } from "./clients/clients.ts";
+import { cluster } from "./cluster.ts";
+import { consumer } from "./consumers/consumer.ts";
+import { delayedCommand } from "./consumers/delayed.ts";
+import { damage } from "./damage.ts";
+import { history } from "./history/history.ts";
+import { series } from "./history/series.ts";
+import { presence } from "./presence.ts";
+import { pub } from "./pub/pub.ts";
+import { request } from "./request.ts";
+import { retention } from "./retention.ts";
+import { schema } from "./schema.ts";
+import { sessions } from "./sessions.ts";
+import { share } from "./share.ts";
+import { sub } from "./sub/sub.ts";
+import { ticket } from "./ticket.ts";
+import { top } from "./top/top.ts";
+import { topics } from "./topics.ts";
+import { trace } from "./trace.ts";
 
 export const CLIENT_COMMANDS: readonly CliCommand[] = [
   pub,

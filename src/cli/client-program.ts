@@ -3,8 +3,8 @@
  * files, and loading each of them takes time.
  */
 
-import { runAndExit, runCommand } from "./base/run-command.js";
-import { CLIENT_COMMANDS } from "./client-commands.js";
+import { runAndExit, runCommand } from "./base/run-command.ts";
+import { CLIENT_COMMANDS } from "./client-commands.ts";
 
 /** If the arguments name a command that only calls a node, such as `pub`, runs it and exits. Otherwise it returns. */
 export async function runIfClientCommand([word = "", ...args]: readonly string[]): Promise<void> {

@@ -2,18 +2,18 @@
  * `jangada cluster`: shows and changes the cluster's members and leader, through the HTTP API of any node.
  */
 
-import { hasCode } from "../../clients/js/src/base/errors.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { parseCatchUp } from "../../cluster/catch-ups.js";
-import { checkValue, nodeNumber, peerAddress, toggle } from "../config/kinds.js";
-import { catchUpText } from "../replica/watches/catch-up-watch.js";
-import type { CliCommand, Given } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
-import { oneLine, print, report } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call } from "./remote/api.js";
-import { clusterOf } from "./remote/node-facts.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import { hasCode } from "../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { parseCatchUp } from "../../cluster/catch-ups.ts";
+import { checkValue, nodeNumber, peerAddress, toggle } from "../config/kinds.ts";
+import { catchUpText } from "../replica/watches/catch-up-watch.ts";
+import type { CliCommand, Given } from "./base/command.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { oneLine, print, report } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call } from "./remote/api.ts";
+import { clusterOf } from "./remote/node-facts.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = {
   learner: {

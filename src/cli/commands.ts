@@ -1,23 +1,23 @@
 /** Lists all of the CLI's commands. Those that are not client commands are loaded only when they are needed. */
 
-import { ConfigError } from "../base/errors.js";
-import { suggestion } from "../config/nearest.js";
-import type { CliCommand } from "./base/command.js";
-import { CLIENT_COMMANDS } from "./client-commands.js";
+import { ConfigError } from "../base/errors.ts";
+import { suggestion } from "../config/nearest.ts";
+import type { CliCommand } from "./base/command.ts";
+import { CLIENT_COMMANDS } from "./client-commands.ts";
 
 const LOADERS: ReadonlyMap<string, () => Promise<CliCommand>> = new Map([
   ...CLIENT_COMMANDS.map((command) => [command.name, async () => command] as const),
   ...Object.entries({
-    serve: async () => (await import("./serve/serve.js")).serve,
-    backup: async () => (await import("./backup/commands.js")).backup,
-    restore: async () => (await import("./backup/commands.js")).restore,
-    recover: async () => (await import("./backup/commands.js")).recover,
-    import: async () => (await import("./import/import.js")).importCommand,
-    certs: async () => (await import("./certs/certs.js")).certs,
-    chat: async () => (await import("./chat/chat.js")).chat,
-    doctor: async () => (await import("./doctor/doctor.js")).doctor,
+    serve: async () => (await import("./serve/serve.ts")).serve,
+    backup: async () => (await import("./backup/commands.ts")).backup,
+    restore: async () => (await import("./backup/commands.ts")).restore,
+    recover: async () => (await import("./backup/commands.ts")).recover,
+    import: async () => (await import("./import/import.ts")).importCommand,
+    certs: async () => (await import("./certs/certs.ts")).certs,
+    chat: async () => (await import("./chat/chat.ts")).chat,
+    doctor: async () => (await import("./doctor/doctor.ts")).doctor,
     completion: async () =>
-      (await import("./completion/completion.js")).completionOf({ names: COMMAND_NAMES, load: loadCommand }),
+      (await import("./completion/completion.ts")).completionOf({ names: COMMAND_NAMES, load: loadCommand }),
   }),
 ]);
 

@@ -2,16 +2,16 @@
  * `jangada damage`: lists a running node's corrupt files, and discards the messages that cannot be recovered.
  */
 
-import type * as Wire from "../../clients/js/src/wire.js";
-import { toggle } from "../config/kinds.js";
-import { DAMAGE_ADVICE, damageText } from "../services/overview/health/damage.js";
-import type { CliCommand, Given } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
-import { oneLine, print } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call } from "./remote/api.js";
-import { damageOf } from "./remote/node-facts.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { toggle } from "../config/kinds.ts";
+import { DAMAGE_ADVICE, damageText } from "../services/overview/health/damage.ts";
+import type { CliCommand, Given } from "./base/command.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { oneLine, print } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call } from "./remote/api.ts";
+import { damageOf } from "./remote/node-facts.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = {
   yes: { kind: toggle(), help: "give-up: discard the messages; without this flag, they are only listed" },

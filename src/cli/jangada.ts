@@ -8,6 +8,6 @@ const argv = process.argv.slice(2);
 // For `serve` (also the default command), re-execute this process with Node.js options that suit the machine,
 // such as the heap size. Do the same for `doctor`, so that it reports the heap size that `serve` would get.
 if (/^(?:serve$|doctor$|--(?!help$|version$))/.test(argv[0] ?? "serve"))
-  await (await import("./base/restart-sized.js")).sizeProcess(argv);
-else await (await import("./client-program.js")).runIfClientCommand(argv);
-await (await import("./program.js")).runProgramAndExit(argv);
+  await (await import("./base/restart-sized.ts")).sizeProcess(argv);
+else await (await import("./client-program.ts")).runIfClientCommand(argv);
+await (await import("./program.ts")).runProgramAndExit(argv);

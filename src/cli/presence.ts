@@ -3,13 +3,13 @@
  * disconnects.
  */
 
-import type * as Wire from "../../clients/js/src/wire.js";
-import { ConfigError } from "../base/errors.js";
-import { type CliCommand, type Given, jsonOption } from "./base/command.js";
-import { report } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { ConfigError } from "../base/errors.ts";
+import { type CliCommand, type Given, jsonOption } from "./base/command.ts";
+import { report } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call } from "./remote/api.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = { json: jsonOption, ...nodeOptions };
 

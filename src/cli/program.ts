@@ -1,12 +1,12 @@
 /** Dispatches the command line to a command, and prints the help and the version. */
 
-import { ConfigError } from "../base/errors.js";
-import { version } from "../base/runtime/package.js";
-import { inColumns } from "../config/columns.js";
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
-import type { CliCommand } from "./base/command.js";
-import { commandHelp, failed, runAndExit, runCommand } from "./base/run-command.js";
-import { COMMAND_NAMES, loadCommand, loadCommands } from "./commands.js";
+import { ConfigError } from "../base/errors.ts";
+import { version } from "../base/runtime/package.ts";
+import { inColumns } from "../config/columns.ts";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.ts";
+import type { CliCommand } from "./base/command.ts";
+import { commandHelp, failed, runAndExit, runCommand } from "./base/run-command.ts";
+import { COMMAND_NAMES, loadCommand, loadCommands } from "./commands.ts";
 
 /** Runs the CLI and resolves with the exit code: 0 for success, 1 for a failure, or 2 for a usage error. */
 export function runProgram(argv: readonly string[]): Promise<number> {

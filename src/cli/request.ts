@@ -2,17 +2,17 @@
 
 import { isUtf8 } from "node:buffer";
 import { buffer } from "node:stream/consumers";
-import { publishOne } from "../../clients/js/src/publishing/publishing.js";
-import { mayBePublished, REPLY_SECONDS, Reply } from "../../clients/js/src/publishing/requesting.js";
-import { ConfigError } from "../base/errors.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import { count, path, printable, seconds, text, toggle } from "../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
-import { note, oneLine, print } from "./base/output.js";
-import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./pub/payload.js";
-import { open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import { publishOne } from "../../clients/js/src/publishing/publishing.ts";
+import { mayBePublished, REPLY_SECONDS, Reply } from "../../clients/js/src/publishing/requesting.ts";
+import { ConfigError } from "../base/errors.ts";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
+import { count, path, printable, seconds, text, toggle } from "../config/kinds.ts";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { note, oneLine, print } from "./base/output.ts";
+import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./pub/payload.ts";
+import { open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = {
   timeout: {

@@ -1,27 +1,27 @@
 /** `jangada retention`: manages the rules for how long the topics that match a filter keep their messages. */
 
 import * as z from "zod";
-import { historyText } from "../../clients/history-text.js";
+import { historyText } from "../../clients/history-text.ts";
 import type {
   ListedRule,
   RetentionInForce,
   RetentionRule,
   RuleChange,
-} from "../../clients/js/src/administration/retention.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { formatBytes, formatSpan, quoted } from "../../common/format.js";
-import { type Removals, removalsText, removesAny } from "../../common/removals.js";
-import { formatDurationMs, formatExactBytes } from "../../common/units.js";
-import { ConfigError } from "../base/errors.js";
-import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.js";
-import { postponedText } from "../services/retention/rule-advice.js";
-import { type CliCommand, type Given, jsonOption } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
-import { counted, noteWarning, oneLine, print, report, table } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call, clientOf } from "./remote/api.js";
-import { ask, confirmLoss, hasTerminal } from "./remote/confirmation.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+} from "../../clients/js/src/administration/retention.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { formatBytes, formatSpan, quoted } from "../../common/format.ts";
+import { type Removals, removalsText, removesAny } from "../../common/removals.ts";
+import { formatDurationMs, formatExactBytes } from "../../common/units.ts";
+import { ConfigError } from "../base/errors.ts";
+import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.ts";
+import { postponedText } from "../services/retention/rule-advice.ts";
+import { type CliCommand, type Given, jsonOption } from "./base/command.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { counted, noteWarning, oneLine, print, report, table } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call, clientOf } from "./remote/api.ts";
+import { ask, confirmLoss, hasTerminal } from "./remote/confirmation.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 /**
  * Matches a size of up to four digits without a unit. So few bytes would hold almost nothing, so the user

@@ -1,18 +1,18 @@
 /** `jangada schema`: manages the JSON Schemas that the payloads of topics must match. */
 
-import { Schemas } from "../../clients/js/src/administration/schemas.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { asError } from "../../common/errors.js";
-import { escaped, quoted } from "../../common/format.js";
-import { exampleText, parseSchema, publisherText, trialText, waitingExamples } from "../../common/schemas.js";
-import { fileText } from "./access/read-input.js";
-import { type CliCommand, type Given, jsonOption } from "./base/command.js";
-import { timeText } from "./base/describe.js";
-import { ClientFailure } from "./base/failure.js";
-import { note, noteWarning, oneLine, print, report } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call, sendTo } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import { Schemas } from "../../clients/js/src/administration/schemas.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { asError } from "../../common/errors.ts";
+import { escaped, quoted } from "../../common/format.ts";
+import { exampleText, parseSchema, publisherText, trialText, waitingExamples } from "../../common/schemas.ts";
+import { fileText } from "./access/read-input.ts";
+import { type CliCommand, type Given, jsonOption } from "./base/command.ts";
+import { timeText } from "./base/describe.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { note, noteWarning, oneLine, print, report } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call, sendTo } from "./remote/api.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 /** A file may be far larger than a schema's limit, which counts neither white space nor UTF-16's second bytes. */
 const FILE_BYTES_MAX = 1024 * 1024;

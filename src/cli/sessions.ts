@@ -2,18 +2,18 @@
  * `jangada sessions`: lists, shows and deletes the cluster's MQTT sessions, through the HTTP API of any node.
  */
 
-import type * as Wire from "../../clients/js/src/wire.js";
-import { NO_REMOVALS } from "../../common/removals.js";
-import { oneOf, toggle } from "../config/kinds.js";
-import type { CliCommand, Given } from "./base/command.js";
-import { formatFields, timeText } from "./base/describe.js";
-import { ClientFailure } from "./base/failure.js";
-import { counted, oneLine, print, report } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { call, consistencyOf, rowsOf } from "./remote/api.js";
-import { confirmRemovals, countRemovals } from "./remote/confirmation.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
-import { lagText } from "./top/overview-text.js";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { NO_REMOVALS } from "../../common/removals.ts";
+import { oneOf, toggle } from "../config/kinds.ts";
+import type { CliCommand, Given } from "./base/command.ts";
+import { formatFields, timeText } from "./base/describe.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { counted, oneLine, print, report } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { call, consistencyOf, rowsOf } from "./remote/api.ts";
+import { confirmRemovals, countRemovals } from "./remote/confirmation.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
+import { lagText } from "./top/overview-text.ts";
 
 const options = {
   sort: {

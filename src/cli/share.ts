@@ -1,24 +1,24 @@
 /** `jangada share`: manages MQTT shared subscriptions, which are also called groups, and their failed messages. */
 
-import { GROUP, type Group, groupRoute } from "../../clients/js/src/administration/shares.js";
-import { shaped } from "../../clients/js/src/base/shape.js";
-import { json } from "../../clients/js/src/requests/managing.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { quoted } from "../../common/format.js";
-import { dropCauseTexts, endCauseText } from "../../common/group-texts.js";
-import { ConfigError } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { textOf } from "../base/runtime/http-request.js";
-import { count, oneOf, printable, text, toggle } from "../config/kinds.js";
-import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.js";
-import { formatFields, timeText } from "./base/describe.js";
-import { counted, note, noteWarning, report } from "./base/output.js";
-import { verbCommand } from "./base/verbs.js";
-import { jobVerbs } from "./consumers/jobs.js";
-import { clientOf } from "./remote/api.js";
-import { confirmRemovals, countRemovals } from "./remote/confirmation.js";
-import { jsonOf, open, withRetryAfter } from "./remote/http.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import { GROUP, type Group, groupRoute } from "../../clients/js/src/administration/shares.ts";
+import { shaped } from "../../clients/js/src/base/shape.ts";
+import { json } from "../../clients/js/src/requests/managing.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { quoted } from "../../common/format.ts";
+import { dropCauseTexts, endCauseText } from "../../common/group-texts.ts";
+import { ConfigError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { textOf } from "../base/runtime/http-request.ts";
+import { count, oneOf, printable, text, toggle } from "../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.ts";
+import { formatFields, timeText } from "./base/describe.ts";
+import { counted, note, noteWarning, report } from "./base/output.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { jobVerbs } from "./consumers/jobs.ts";
+import { clientOf } from "./remote/api.ts";
+import { confirmRemovals, countRemovals } from "./remote/confirmation.ts";
+import { jsonOf, open, withRetryAfter } from "./remote/http.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const options = {
   order: {

@@ -1,14 +1,14 @@
 /** `jangada ticket`: creates a signed URL that streams the given topic filters without other credentials. */
 
-import { ticketBody } from "../../clients/js/src/authentication/tickets.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { ConfigError } from "../base/errors.js";
-import { printable, seconds } from "../config/kinds.js";
-import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.js";
-import { report } from "./base/output.js";
-import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
-import { presenceFlags } from "./sub/presence-flags.js";
+import { ticketBody } from "../../clients/js/src/authentication/tickets.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { ConfigError } from "../base/errors.ts";
+import { printable, seconds } from "../config/kinds.ts";
+import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.ts";
+import { report } from "./base/output.ts";
+import { call } from "./remote/api.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
+import { presenceFlags } from "./sub/presence-flags.ts";
 
 const options = {
   expires: {

@@ -1,26 +1,26 @@
 /** `jangada topics`: lists, creates, shows, deletes, erases and exports topics over HTTP. */
 
 import { setTimeout as wait } from "node:timers/promises";
-import type { Topic } from "../../clients/js/src/administration/topics.js";
-import { hasCode } from "../../clients/js/src/base/errors.js";
-import type * as Wire from "../../clients/js/src/wire.js";
-import { formatBytes } from "../../common/format.js";
-import { removalsText, removesAny } from "../../common/removals.js";
-import { ConfigError } from "../base/errors.js";
-import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
-import type { CliCommand, Given } from "./base/command.js";
-import { formatFields } from "./base/describe.js";
-import { ClientFailure } from "./base/failure.js";
-import { counted, oneLine, print, report } from "./base/output.js";
-import { reportUnchanged } from "./base/repeats.js";
-import { verbCommand } from "./base/verbs.js";
-import { exportOf } from "./pub/export.js";
-import { recordLine } from "./pub/records.js";
-import { call, clientOf, consistencyOf, rowsOf } from "./remote/api.js";
-import { confirmLoss, countRemovals } from "./remote/confirmation.js";
-import { topicPath } from "./remote/http.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
-import { FEW_BYTES, inForceLines } from "./retention.js";
+import type { Topic } from "../../clients/js/src/administration/topics.ts";
+import { hasCode } from "../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { formatBytes } from "../../common/format.ts";
+import { removalsText, removesAny } from "../../common/removals.ts";
+import { ConfigError } from "../base/errors.ts";
+import { bytes, duration, oneOf, text, toggle } from "../config/kinds.ts";
+import type { CliCommand, Given } from "./base/command.ts";
+import { formatFields } from "./base/describe.ts";
+import { ClientFailure } from "./base/failure.ts";
+import { counted, oneLine, print, report } from "./base/output.ts";
+import { reportUnchanged } from "./base/repeats.ts";
+import { verbCommand } from "./base/verbs.ts";
+import { exportOf } from "./pub/export.ts";
+import { recordLine } from "./pub/records.ts";
+import { call, clientOf, consistencyOf, rowsOf } from "./remote/api.ts";
+import { confirmLoss, countRemovals } from "./remote/confirmation.ts";
+import { topicPath } from "./remote/http.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
+import { FEW_BYTES, inForceLines } from "./retention.ts";
 
 const options = {
   prefix: {

@@ -1,16 +1,16 @@
 /** `jangada trace`: shows what became of a message at each session, shared subscription and consumer. */
 
-import type * as Wire from "../../clients/js/src/wire.js";
-import { ConfigError } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { count, oneOf, printable, text, toggle } from "../config/kinds.js";
-import { TRACE_STATES } from "../services/trace/verdict.js";
-import { type CliCommand, type Given, optionsHelp, readArguments, refuseTogether } from "./base/command.js";
-import { timeText } from "./base/describe.js";
-import { counted, note, oneLine, print } from "./base/output.js";
-import { checkCount } from "./base/verbs.js";
-import { call, consistencyOf } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/select-node.js";
+import type * as Wire from "../../clients/js/src/wire.ts";
+import { ConfigError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { count, oneOf, printable, text, toggle } from "../config/kinds.ts";
+import { TRACE_STATES } from "../services/trace/verdict.ts";
+import { type CliCommand, type Given, optionsHelp, readArguments, refuseTogether } from "./base/command.ts";
+import { timeText } from "./base/describe.ts";
+import { counted, note, oneLine, print } from "./base/output.ts";
+import { checkCount } from "./base/verbs.ts";
+import { call, consistencyOf } from "./remote/api.ts";
+import { nodeOptions, selectNode } from "./remote/select-node.ts";
 
 const MESSAGES_DEFAULT = 5;
 /** How many deliveries are printed for each message, unless `--id` or `--json` asks for all. */

@@ -3,9 +3,9 @@
  * same sender, which then need not be encoded and decoded each time.
  */
 
-import { ByteWriter } from "../base/codec/byte-writer.js";
-import { writeActor } from "../state-machine/access/codec.js";
-import type { CommandActor } from "../state-machine/command.js";
+import { ByteWriter } from "../base/codec/byte-writer.ts";
+import { writeActor } from "../state-machine/access/codec.ts";
+import type { CommandActor } from "../state-machine/command.ts";
 
 export interface EncodedActor {
   readonly actor: CommandActor;

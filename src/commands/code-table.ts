@@ -1,8 +1,8 @@
 /** A lookup table from a command's leading type code to its codec. */
 
-import type { CommandCodec } from "../base/codec/command-codec.js";
-import { assertInvariant } from "../base/errors.js";
-import { ACTOR, SAME_ACTOR, VIOLATION } from "./format.js";
+import type { CommandCodec } from "../base/codec/command-codec.ts";
+import { assertInvariant } from "../base/errors.ts";
+import { ACTOR, SAME_ACTOR, VIOLATION } from "./format.ts";
 
 type Coded = Pick<CommandCodec<unknown>, "code" | "flagBits">;
 

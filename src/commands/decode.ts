@@ -3,18 +3,18 @@
  * though a cluster member wrote them: any input yields either a batch or a clear error, in linear time.
  */
 
-import { ByteReader } from "../base/codec/byte-reader.js";
-import { FatalError } from "../base/errors.js";
-import { readActor } from "../state-machine/access/codec.js";
-import { NEWEST_CLUSTER_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.js";
-import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
-import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
-import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/replay-rules.js";
-import { readViolation } from "../state-machine/schemas/codec.js";
-import type { Violation } from "../state-machine/schemas/commands.js";
-import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
-import { codeTable } from "./code-table.js";
-import * as format from "./format.js";
+import { ByteReader } from "../base/codec/byte-reader.ts";
+import { FatalError } from "../base/errors.ts";
+import { readActor } from "../state-machine/access/codec.ts";
+import { NEWEST_CLUSTER_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.ts";
+import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.ts";
+import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.ts";
+import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/replay-rules.ts";
+import { readViolation } from "../state-machine/schemas/codec.ts";
+import type { Violation } from "../state-machine/schemas/commands.ts";
+import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.ts";
+import { codeTable } from "./code-table.ts";
+import * as format from "./format.ts";
 
 /**
  * The size of the shortest encoded command. The decoder uses it to reject a log entry that claims to contain

@@ -4,15 +4,15 @@
  * timestamp are filled in at the end.
  */
 
-import { ByteWriter } from "../base/codec/byte-writer.js";
-import { FatalError } from "../base/errors.js";
-import { sinceOfIdentity, writeActor } from "../state-machine/access/codec.js";
-import { OLDEST_SERVING_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.js";
-import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
-import { PUBLISH_RULES, rulesOf, sinceOfCommand } from "../state-machine/features.js";
-import { writeViolation } from "../state-machine/schemas/codec.js";
-import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.js";
-import * as format from "./format.js";
+import { ByteWriter } from "../base/codec/byte-writer.ts";
+import { FatalError } from "../base/errors.ts";
+import { sinceOfIdentity, writeActor } from "../state-machine/access/codec.ts";
+import { OLDEST_SERVING_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.ts";
+import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.ts";
+import { PUBLISH_RULES, rulesOf, sinceOfCommand } from "../state-machine/features.ts";
+import { writeViolation } from "../state-machine/schemas/codec.ts";
+import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.ts";
+import * as format from "./format.ts";
 
 const DEFAULT_CAPACITY_HINT = 64 * 1024;
 

@@ -14,11 +14,11 @@
  * state-machine/stream/missed-downtime.ts.
  */
 
-import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
-import type { Scheduler } from "../../common/scheduler.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { UNDO_JUMP_RATIO } from "../state-machine/stream/calendar.js";
-import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.js";
+import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.ts";
+import type { Scheduler } from "../../common/scheduler.ts";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import { UNDO_JUMP_RATIO } from "../state-machine/stream/calendar.ts";
+import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.ts";
 
 interface AppliedState extends LogTime {
   readonly delays: { readonly nextNumber: number };

@@ -2,9 +2,9 @@
  * Functions that change the timestamp, deadline or flags of a batch of commands that is already encoded for
  * the Raft log. They rewrite only its header, without decoding the commands.
  */
-import type { LogTime } from "../../common/log-time.js";
-import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.js";
-import * as format from "./format.js";
+import type { LogTime } from "../../common/log-time.ts";
+import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.ts";
+import * as format from "./format.ts";
 
 /**
  * Returns the encoded batch of commands `payload` with its timestamp replaced by the leader's time. `payload`

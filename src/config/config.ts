@@ -2,12 +2,12 @@
  * Loads the configuration of `jangada serve` from flags, environment variables and a file, then validates and
  * freezes it. config/settings.ts lists the settings.
  */
-import { systemCode } from "../../common/errors.js";
-import { ConfigError } from "../base/errors.js";
-import { checkTogether, type PlaceOf } from "./cross-checks.js";
-import { isLoopback } from "./hosts.js";
-import { RETENTION_KEYS, type ServeConfig, type SettingKey } from "./serve-config.js";
-import { SETTINGS, settingKeys } from "./settings.js";
+import { systemCode } from "../../common/errors.ts";
+import { ConfigError } from "../base/errors.ts";
+import { checkTogether, type PlaceOf } from "./cross-checks.ts";
+import { isLoopback } from "./hosts.ts";
+import { RETENTION_KEYS, type ServeConfig, type SettingKey } from "./serve-config.ts";
+import { SETTINGS, settingKeys } from "./settings.ts";
 import {
   type FileChoice,
   Layer,
@@ -15,9 +15,9 @@ import {
   layerOfFlags,
   layerOfVariables,
   splitServeFlags,
-} from "./sources.js";
+} from "./sources.ts";
 
-export type { Founder, ServeConfig } from "./serve-config.js";
+export type { Founder, ServeConfig } from "./serve-config.ts";
 
 export interface ConfigSources {
   /** The command line after `serve`. */

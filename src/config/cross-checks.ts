@@ -3,13 +3,13 @@
  * problem.
  */
 
-import { formatExactBytes } from "../../common/units.js";
-import { ConfigError } from "../base/errors.js";
-import { ACKED_NEEDS_SINGLE_NODE } from "./durability.js";
-import { isLoopback } from "./hosts.js";
-import { isLoopbackPeer, isWildcardAddress, peerSettings } from "./peer-address.js";
-import type { ServeConfig, SettingKey } from "./serve-config.js";
-import { SETTINGS } from "./settings.js";
+import { formatExactBytes } from "../../common/units.ts";
+import { ConfigError } from "../base/errors.ts";
+import { ACKED_NEEDS_SINGLE_NODE } from "./durability.ts";
+import { isLoopback } from "./hosts.ts";
+import { isLoopbackPeer, isWildcardAddress, peerSettings } from "./peer-address.ts";
+import type { ServeConfig, SettingKey } from "./serve-config.ts";
+import { SETTINGS } from "./settings.ts";
 
 /** Returns where a setting was given, such as `flag --mqtt-port`, or `undefined` if it was not given. */
 export type PlaceOf = (key: SettingKey) => string | undefined;

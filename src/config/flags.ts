@@ -3,8 +3,8 @@
  * that was probably meant.
  */
 import { parseArgs } from "node:util";
-import { ConfigError } from "../base/errors.js";
-import { suggestion } from "./nearest.js";
+import { ConfigError } from "../base/errors.ts";
+import { suggestion } from "./nearest.ts";
 
 /**
  * Describes how a flag is parsed. A switch takes no value, or `=true` or `=false`. Any other flag requires a

@@ -1,7 +1,7 @@
 /** Formats the table of settings for `jangada serve --help`. */
-import { inColumns } from "./columns.js";
-import type { SettingKey } from "./serve-config.js";
-import { CONFIG_FILE, SETTING_SECTIONS, SETTINGS, variableOf } from "./settings.js";
+import { inColumns } from "./columns.ts";
+import type { SettingKey } from "./serve-config.ts";
+import { CONFIG_FILE, SETTING_SECTIONS, SETTINGS, variableOf } from "./settings.ts";
 
 interface Row {
   /** The flag with its value placeholder, such as `--mqtt-port PORT`. */

@@ -11,13 +11,13 @@ import {
   formatExactBytes,
   parseBytes,
   readDuration,
-} from "../../common/units.js";
-import { ConfigError } from "../base/errors.js";
-import { isPrintable, isTopicFilter } from "../base/topic-names/topic-name.js";
-import { ADDRESS_CLASSES, isNetwork } from "./networks.js";
-import { warningOfPath, withHome } from "./paths.js";
-import { isHost, splitPeer } from "./peer-address.js";
-import type { Founder } from "./serve-config.js";
+} from "../../common/units.ts";
+import { ConfigError } from "../base/errors.ts";
+import { isPrintable, isTopicFilter } from "../base/topic-names/topic-name.ts";
+import { ADDRESS_CLASSES, isNetwork } from "./networks.ts";
+import { warningOfPath, withHome } from "./paths.ts";
+import { isHost, splitPeer } from "./peer-address.ts";
+import type { Founder } from "./serve-config.ts";
 
 /** The value type of a setting or flag: how it is validated, described and formatted. */
 export interface SettingKind<Value> {

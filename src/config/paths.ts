@@ -5,7 +5,7 @@
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
-import { systemCode } from "../../common/errors.js";
+import { systemCode } from "../../common/errors.ts";
 
 const HOME = /^~(?=$|[\\/])/;
 /** Matches unexpanded shell syntax in a path: `~name`, `$HOME`, `${HOME}` and `%APPDATA%`. */

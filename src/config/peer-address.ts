@@ -1,7 +1,7 @@
 /** Parses `host:port` addresses, and derives this node's listen address and advertised address for peers. */
 import { isIP } from "node:net";
-import { isLoopback } from "./hosts.js";
-import type { ServeConfig } from "./serve-config.js";
+import { isLoopback } from "./hosts.ts";
+import type { ServeConfig } from "./serve-config.ts";
 
 const PORT_MAX = 65_535;
 const HOST_NAME = /^(?!-)[A-Za-z0-9-]{1,63}(\.[A-Za-z0-9-]{1,63})*$/;

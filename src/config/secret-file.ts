@@ -4,10 +4,10 @@
  */
 
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
-import { systemCode } from "../../common/errors.js";
-import { ConfigError } from "../base/errors.js";
-import { decodeLeniently, markedEncoding } from "./encoding.js";
-import type { ServeConfig } from "./serve-config.js";
+import { systemCode } from "../../common/errors.ts";
+import { ConfigError } from "../base/errors.ts";
+import { decodeLeniently, markedEncoding } from "./encoding.ts";
+import type { ServeConfig } from "./serve-config.ts";
 
 /**
  * The minimum length of the cluster secret. A shorter one could be brute-forced from one captured handshake.

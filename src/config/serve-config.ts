@@ -2,7 +2,7 @@
  * The type of the `jangada serve` configuration. It is built once from flags, environment variables, a file
  * and defaults, and then frozen.
  */
-import type { LogLevel } from "../base/runtime/logger.js";
+import type { LogLevel } from "../base/runtime/logger.ts";
 
 /** An initial voting member of a new cluster: its node id and its peer address (`host:port`). */
 export interface Founder {

@@ -3,11 +3,11 @@
  * says which.
  */
 import yaml from "js-yaml";
-import { formatExactBytes } from "../../common/units.js";
-import { ConfigError } from "../base/errors.js";
-import { decodeText } from "./encoding.js";
-import { quoteValue } from "./kinds.js";
-import { parseYaml, pastedFault, YamlError } from "./yaml.js";
+import { formatExactBytes } from "../../common/units.ts";
+import { ConfigError } from "../base/errors.ts";
+import { decodeText } from "./encoding.ts";
+import { quoteValue } from "./kinds.ts";
+import { parseYaml, pastedFault, YamlError } from "./yaml.ts";
 
 /** The maximum size of a configuration file. All settings with comments take only a few KiB. */
 export const SETTINGS_FILE_BYTES_MAX = 128 * 1024;

@@ -3,8 +3,8 @@
  * docs/reference/configuration.md are all derived from it.
  */
 
-import { DAY_MS } from "../../common/units.js";
-import { AUTOMATIC, FOREVER, limits, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
+import { DAY_MS } from "../../common/units.ts";
+import { AUTOMATIC, FOREVER, limits, MEMORY_BYTES_MIN } from "../base/limits/limits.ts";
 import {
   bytes,
   clusterVersionLimit,
@@ -30,9 +30,9 @@ import {
   TIMER_SETTING_MS_MAX,
   toggle,
   topicFilters,
-} from "./kinds.js";
-import { ADDRESS_CLASSES } from "./networks.js";
-import type { ServeConfig, SettingKey } from "./serve-config.js";
+} from "./kinds.ts";
+import { ADDRESS_CLASSES } from "./networks.ts";
+import type { ServeConfig, SettingKey } from "./serve-config.ts";
 
 /**
  * The largest Session Expiry Interval, which means that the session never expires (MQTT 5.0, 3.1.2.11.2). The

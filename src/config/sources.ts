@@ -2,12 +2,12 @@
  * Reads settings from flags, environment variables and the configuration file. Each source becomes a layer of
  * validated values, which records where each was given for use in error messages.
  */
-import { ConfigError } from "../base/errors.js";
-import { type CommandLine, type FlagShape, parseFlags } from "./flags.js";
-import { checkValue, opposite, quoteValue, type SettingKind, warningOf } from "./kinds.js";
-import { suggestion } from "./nearest.js";
-import { withHome } from "./paths.js";
-import type { ServeConfig, SettingKey } from "./serve-config.js";
+import { ConfigError } from "../base/errors.ts";
+import { type CommandLine, type FlagShape, parseFlags } from "./flags.ts";
+import { checkValue, opposite, quoteValue, type SettingKind, warningOf } from "./kinds.ts";
+import { suggestion } from "./nearest.ts";
+import { withHome } from "./paths.ts";
+import type { ServeConfig, SettingKey } from "./serve-config.ts";
 import {
   CLIENT_VARIABLES,
   CONFIG_FILE,
@@ -16,8 +16,8 @@ import {
   type NamedSetting,
   SETTINGS,
   variableOf,
-} from "./settings.js";
-import { settingsIn, TILDE } from "./settings-file.js";
+} from "./settings.ts";
+import { settingsIn, TILDE } from "./settings-file.ts";
 
 type Values = { -readonly [Key in SettingKey]?: ServeConfig[Key] };
 

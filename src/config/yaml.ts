@@ -3,7 +3,7 @@
  * an access file with 50,000 users fits a small heap.
  */
 import yaml from "js-yaml";
-import { lineAt } from "./encoding.js";
+import { lineAt } from "./encoding.ts";
 
 export const YAML_DEPTH_MAX = 32;
 export const QUOTES_ADVICE = 'a value that begins with @, %, * or # needs quotes, as in "@devices"';

@@ -1,7 +1,7 @@
 /** Looks up time zones and their UTC offsets in the time zone data of this Node process. */
 
-import { DAY_MS } from "../../common/units.js";
-import { JangadaError } from "../base/errors.js";
+import { DAY_MS } from "../../common/units.ts";
+import { JangadaError } from "../base/errors.ts";
 
 /** A description of valid time zone names, for messages of the form "zone is ...". */
 export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";

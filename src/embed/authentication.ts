@@ -2,9 +2,9 @@
  * Relays authentication requests from the broker's thread to the application's `authenticate` callback, and
  * the results back. The node validates the results and enforces the timeout.
  */
-import { asError } from "../../common/errors.js";
-import type { Authenticate, LoginAnswer } from "../services/security/login-question.js";
-import type { FromThread, ToThread } from "./messages.js";
+import { asError } from "../../common/errors.ts";
+import type { Authenticate, LoginAnswer } from "../services/security/login-question.ts";
+import type { FromThread, ToThread } from "./messages.ts";
 
 type RequestMessage = Extract<FromThread, { readonly id: number }>;
 type ResultMessage = Extract<ToThread, { readonly id: number }>;

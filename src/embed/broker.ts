@@ -4,8 +4,8 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { AnyTopics, Jangada, TopicDeclaration } from "jangada";
-import type { Authenticate } from "../services/security/login-question.js";
-import type { BrokerSettings } from "./settings.js";
+import type { Authenticate } from "../services/security/login-question.ts";
+import type { BrokerSettings } from "./settings.ts";
 
 export interface BrokerOptions<Declared extends TopicDeclaration = AnyTopics> extends BrokerSettings {
   /**

@@ -3,14 +3,14 @@
  * `maxPayloadBytes`.
  */
 
-import { ConfigError } from "../base/errors.js";
-import type { GivenMemory } from "../base/limits/limits.js";
-import { defaultConfig, mergeConfig, type ServeConfig } from "../config/config.js";
-import { quoteValue } from "../config/kinds.js";
-import { suggestion } from "../config/nearest.js";
-import { peerSettings } from "../config/peer-address.js";
-import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.js";
-import { Layer } from "../config/sources.js";
+import { ConfigError } from "../base/errors.ts";
+import type { GivenMemory } from "../base/limits/limits.ts";
+import { defaultConfig, mergeConfig, type ServeConfig } from "../config/config.ts";
+import { quoteValue } from "../config/kinds.ts";
+import { suggestion } from "../config/nearest.ts";
+import { peerSettings } from "../config/peer-address.ts";
+import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.ts";
+import { Layer } from "../config/sources.ts";
 
 const MIB = 1024 * 1024;
 

@@ -7,7 +7,7 @@
  */
 import { Agent, type ClientRequest, type IncomingMessage } from "node:http";
 import type { Fetch } from "jangada";
-import { roundTrip } from "../base/runtime/http-request.js";
+import { roundTrip } from "../base/runtime/http-request.ts";
 
 type FetchResponse = Awaited<ReturnType<Fetch>>;
 

@@ -4,27 +4,27 @@
  */
 import { setTimeout as wait } from "node:timers/promises";
 import { parentPort, workerData } from "node:worker_threads";
-import { asError } from "../../common/errors.js";
-import { ConfigError } from "../base/errors.js";
-import { givenMemory, limitMemory } from "../base/runtime/given-memory.js";
+import { asError } from "../../common/errors.ts";
+import { ConfigError } from "../base/errors.ts";
+import { givenMemory, limitMemory } from "../base/runtime/given-memory.ts";
 import {
   createLogger,
   keepingEscapes,
   type Logger,
   parseLine,
   silentLogger,
-} from "../base/runtime/logger.js";
-import { tuneThread } from "../base/runtime/tune-thread.js";
-import type { ServeConfig } from "../config/config.js";
-import { localAddress } from "../config/hosts.js";
-import { loadAndStart, logConfigWarnings } from "../node/launch.js";
-import { StoppedEarly } from "../node/lifecycle.js";
-import type { RunningNode } from "../node/node.js";
-import { NO_USERS } from "../services/security/open-node.js";
-import { AuthenticationProxy } from "./authentication.js";
-import type { Addresses } from "./broker.js";
-import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
-import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
+} from "../base/runtime/logger.ts";
+import { tuneThread } from "../base/runtime/tune-thread.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { localAddress } from "../config/hosts.ts";
+import { loadAndStart, logConfigWarnings } from "../node/launch.ts";
+import { StoppedEarly } from "../node/lifecycle.ts";
+import type { RunningNode } from "../node/node.ts";
+import { NO_USERS } from "../services/security/open-node.ts";
+import { AuthenticationProxy } from "./authentication.ts";
+import type { Addresses } from "./broker.ts";
+import { configOfOptions, heapWarnings, withOptionNames } from "./config.ts";
+import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.ts";
 
 /**
  * The maximum number of log lines queued for the application's thread. Further lines are dropped, so that

@@ -2,8 +2,8 @@
  * Writes a log line to the embedding application's logger, with the arguments in the order that the logger
  * expects.
  */
-import type { LogLine } from "../base/runtime/logger.js";
-import type { BrokerLogger } from "./broker.js";
+import type { LogLine } from "../base/runtime/logger.ts";
+import type { BrokerLogger } from "./broker.ts";
 
 export function log(logger: BrokerLogger, { level, facts, text }: LogLine): void {
   try {

@@ -2,10 +2,10 @@
  * The messages between an embedding application and its broker's thread. All of them can be
  * structured-cloned.
  */
-import type { GivenMemory } from "../base/limits/limits.js";
-import type { LogLine } from "../base/runtime/logger.js";
-import type { LoginQuestion } from "../services/security/login-question.js";
-import type { Addresses, Role } from "./broker.js";
+import type { GivenMemory } from "../base/limits/limits.ts";
+import type { LogLine } from "../base/runtime/logger.ts";
+import type { LoginQuestion } from "../services/security/login-question.ts";
+import type { Addresses, Role } from "./broker.ts";
 
 export interface ThreadData {
   /** The settings passed to `startBroker`, keyed by option name and not yet validated. */

@@ -8,15 +8,15 @@ import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
-import { systemCode } from "../../common/errors.js";
-import { limits, memoryBounds } from "../base/limits/limits.js";
-import { ARGON2_PATH_VARIABLE, installedArgon2 } from "../base/runtime/argon2-binary.js";
-import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.js";
-import { AuthenticationHandler } from "./authentication.js";
-import { BrokerError, type Role } from "./broker.js";
-import { log } from "./log.js";
-import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
-import type { CheckedOptions } from "./options.js";
+import { systemCode } from "../../common/errors.ts";
+import { limits, memoryBounds } from "../base/limits/limits.ts";
+import { ARGON2_PATH_VARIABLE, installedArgon2 } from "../base/runtime/argon2-binary.ts";
+import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.ts";
+import { AuthenticationHandler } from "./authentication.ts";
+import { BrokerError, type Role } from "./broker.ts";
+import { log } from "./log.ts";
+import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.ts";
+import type { CheckedOptions } from "./options.ts";
 
 export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 

@@ -4,11 +4,11 @@
  */
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { formatExactBytes, parseBytes } from "../../common/units.js";
-import { type GivenMemory, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
-import { containerBytes, WORKER_HEAP_RATIO } from "../base/runtime/given-memory.js";
-import { withHome } from "../config/paths.js";
-import { BrokerError, type BrokerOptions } from "./broker.js";
+import { formatExactBytes, parseBytes } from "../../common/units.ts";
+import { type GivenMemory, MEMORY_BYTES_MIN } from "../base/limits/limits.ts";
+import { containerBytes, WORKER_HEAP_RATIO } from "../base/runtime/given-memory.ts";
+import { withHome } from "../config/paths.ts";
+import { BrokerError, type BrokerOptions } from "./broker.ts";
 
 const MIB = 1024 * 1024;
 const DEFAULT_MEMORY_BYTES = 1024 * MIB;

@@ -4,20 +4,20 @@
  */
 import { EventEmitter } from "node:events";
 import { type AnyTopics, Jangada, type TopicDeclaration } from "jangada";
-import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.js";
-import { DirectFetch } from "./direct-fetch.js";
-import { log } from "./log.js";
-import { NodeThread, type Ready, threadScript } from "./node-thread.js";
-import { checkedOptions } from "./options.js";
-import { warnOfRestartLoop } from "./restart-loop.js";
-import { makeTemporaryFolder, removeTemporaryFolder } from "./temporary-folder.js";
+import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.ts";
+import { DirectFetch } from "./direct-fetch.ts";
+import { log } from "./log.ts";
+import { NodeThread, type Ready, threadScript } from "./node-thread.ts";
+import { checkedOptions } from "./options.ts";
+import { warnOfRestartLoop } from "./restart-loop.ts";
+import { makeTemporaryFolder, removeTemporaryFolder } from "./temporary-folder.ts";
 
 export type {
   Authenticate,
   LoginAnswer,
   LoginGrant,
   LoginQuestion,
-} from "../services/security/login-question.js";
+} from "../services/security/login-question.ts";
 export {
   type Broker,
   BrokerError,
@@ -25,8 +25,8 @@ export {
   type BrokerLogger,
   type BrokerOptions,
   type Role,
-} from "./broker.js";
-export type { BrokerSettings } from "./settings.js";
+} from "./broker.ts";
+export type { BrokerSettings } from "./settings.ts";
 
 /**
  * Starts an embedded broker, and resolves when it accepts clients. By default it uses a temporary data

@@ -6,8 +6,8 @@ import { rmSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { asError } from "../../common/errors.js";
-import { BrokerError } from "./broker.js";
+import { asError } from "../../common/errors.ts";
+import { BrokerError } from "./broker.ts";
 
 /**
  * The options for removing a data directory. Retries are needed because a running node may add a file during

@@ -2,17 +2,17 @@
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { ClusterError } from "../../cluster/base/errors.js";
-import { DEFAULT_TIMINGS, timingsFor } from "../../cluster/transport/timings.js";
-import { writeAtomically } from "../../common/disk.js";
-import { nodeDisk } from "../../common/node-disk.js";
-import { systemClock } from "../base/runtime/clock.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { ServeConfig } from "../config/config.js";
-import { type DataDirectory, NAMES, setDataAside } from "../replica/directory/data-directory.js";
-import { EmptyNode } from "./empty-node.js";
-import { systemNetwork } from "./peers.js";
-import type { NodeParts } from "./ports.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import { DEFAULT_TIMINGS, timingsFor } from "../../cluster/transport/timings.ts";
+import { writeAtomically } from "../../common/disk.ts";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { type DataDirectory, NAMES, setDataAside } from "../replica/directory/data-directory.ts";
+import { EmptyNode } from "./empty-node.ts";
+import { systemNetwork } from "./peers.ts";
+import type { NodeParts } from "./ports.ts";
 
 /**
  * With `--auto-replace` and an empty data directory, waits until it is known under which id the node may run.

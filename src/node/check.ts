@@ -5,27 +5,27 @@
  */
 
 import { existsSync } from "node:fs";
-import { isLocked } from "../../cluster/log/directory-lock.js";
-import type { SegmentLog } from "../../cluster/log/segment-log.js";
-import { isDamage } from "../../common/errors.js";
-import { formatBytes, formatCount } from "../../common/format.js";
-import { FatalError } from "../base/errors.js";
-import { canHold } from "../base/limits/limits.js";
-import { systemClock } from "../base/runtime/clock.js";
-import { type Logger, silentLogger } from "../base/runtime/logger.js";
-import type { ServeConfig } from "../config/config.js";
-import { GROUP, openDataDirectory } from "../replica/directory/data-directory.js";
-import { ShadowDirectory } from "../replica/directory/shadow-directory.js";
-import { createStorage } from "../replica/storage.js";
-import { tooLittleMemory } from "../state-machine/footprint.js";
-import { withNodeId } from "./auto-replace.js";
-import { type Core, closeCore, createCore } from "./core.js";
-import { Front, keptAlive, openTls } from "./front.js";
-import { Lifecycle } from "./lifecycle.js";
-import { type PeerNetwork, silentTransport } from "./peers.js";
-import { type CorePorts, systemPorts } from "./ports.js";
-import { ownBounds, workerCount, workerMemory } from "./workers/sizing.js";
-import { workerFailed } from "./workers/workers.js";
+import { isLocked } from "../../cluster/log/directory-lock.ts";
+import type { SegmentLog } from "../../cluster/log/segment-log.ts";
+import { isDamage } from "../../common/errors.ts";
+import { formatBytes, formatCount } from "../../common/format.ts";
+import { FatalError } from "../base/errors.ts";
+import { canHold } from "../base/limits/limits.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import { type Logger, silentLogger } from "../base/runtime/logger.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { GROUP, openDataDirectory } from "../replica/directory/data-directory.ts";
+import { ShadowDirectory } from "../replica/directory/shadow-directory.ts";
+import { createStorage } from "../replica/storage.ts";
+import { tooLittleMemory } from "../state-machine/footprint.ts";
+import { withNodeId } from "./auto-replace.ts";
+import { type Core, closeCore, createCore } from "./core.ts";
+import { Front, keptAlive, openTls } from "./front.ts";
+import { Lifecycle } from "./lifecycle.ts";
+import { type PeerNetwork, silentTransport } from "./peers.ts";
+import { type CorePorts, systemPorts } from "./ports.ts";
+import { ownBounds, workerCount, workerMemory } from "./workers/sizing.ts";
+import { workerFailed } from "./workers/workers.ts";
 
 /**
  * How many times `serve --check` examines the data directory of a running node before it reports corruption.

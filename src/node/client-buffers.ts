@@ -1,8 +1,8 @@
 /** Creates the two users of the pool of buffers that all protocol servers share, and their metrics. */
-import { systemClock } from "../base/runtime/clock.js";
-import { BufferBudget } from "../protocols/buffer-budget.js";
-import { TransferQueue } from "../protocols/transfer-queue.js";
-import type { FrontParts } from "./ports.js";
+import { systemClock } from "../base/runtime/clock.ts";
+import { BufferBudget } from "../protocols/buffer-budget.ts";
+import { TransferQueue } from "../protocols/transfer-queue.ts";
+import type { FrontParts } from "./ports.ts";
 
 export function clientBuffers({ metrics, pool }: FrontParts): {
   readonly buffers: BufferBudget;

@@ -4,12 +4,12 @@
  * and network are injected (ports.ts), so that tests can run this code on simulated ones.
  */
 
-import { everyStep } from "../base/runtime/every-step.js";
-import type { ProtocolServer } from "../protocols/protocol-server.js";
-import { sleep } from "./lifecycle.js";
-import { LocalMember } from "./member.js";
-import type { CorePorts, MemberLimits } from "./ports.js";
-import { createServing, type Serving } from "./serving.js";
+import { everyStep } from "../base/runtime/every-step.ts";
+import type { ProtocolServer } from "../protocols/protocol-server.ts";
+import { sleep } from "./lifecycle.ts";
+import { LocalMember } from "./member.ts";
+import type { CorePorts, MemberLimits } from "./ports.ts";
+import { createServing, type Serving } from "./serving.ts";
 
 /** Interval at which a stopping node checks for pending commands. */
 const STOP_POLL_MS = 2;

@@ -4,25 +4,25 @@
  * simulator also run this code.
  */
 
-import { JangadaError, PAUSED } from "../base/errors.js";
-import { httpLimits } from "../base/limits/http.js";
-import type { Cancel } from "../base/runtime/clock.js";
-import type { Random } from "../base/runtime/random.js";
-import type { DiskStatus } from "../replica/admission/check.js";
-import type { NodeStatus } from "../replica/broker.js";
-import { GROUP } from "../replica/directory/data-directory.js";
-import { Mirror } from "../replica/feed/mirror.js";
-import { MirrorStore } from "../replica/feed/mirror-store.js";
-import type { MemberStatus } from "../replica/feed/protocol.js";
-import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
-import { oldVersionAdvice } from "../replica/maintenance/serving-upgrader.js";
-import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.js";
-import type { MachineOptions } from "../state-machine/machine.js";
-import { RemoteSeries } from "../store/summaries/remote.js";
-import type { ReplicationHalf } from "./core.js";
-import { sleep } from "./lifecycle.js";
-import type { MemberLimits, ServingPorts } from "./ports.js";
-import { createServing, type Serving, type Upstream } from "./serving.js";
+import { JangadaError, PAUSED } from "../base/errors.ts";
+import { httpLimits } from "../base/limits/http.ts";
+import type { Cancel } from "../base/runtime/clock.ts";
+import type { Random } from "../base/runtime/random.ts";
+import type { DiskStatus } from "../replica/admission/check.ts";
+import type { NodeStatus } from "../replica/broker.ts";
+import { GROUP } from "../replica/directory/data-directory.ts";
+import { Mirror } from "../replica/feed/mirror.ts";
+import { MirrorStore } from "../replica/feed/mirror-store.ts";
+import type { MemberStatus } from "../replica/feed/protocol.ts";
+import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.ts";
+import { oldVersionAdvice } from "../replica/maintenance/serving-upgrader.ts";
+import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.ts";
+import type { MachineOptions } from "../state-machine/machine.ts";
+import { RemoteSeries } from "../store/summaries/remote.ts";
+import type { ReplicationHalf } from "./core.ts";
+import { sleep } from "./lifecycle.ts";
+import type { MemberLimits, ServingPorts } from "./ports.ts";
+import { createServing, type Serving, type Upstream } from "./serving.ts";
 
 /**
  * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state.

@@ -5,26 +5,26 @@
 
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
-import { assertInvariant } from "../base/errors.js";
-import { everyStep } from "../base/runtime/every-step.js";
-import { version } from "../base/runtime/package.js";
-import { systemRandom } from "../base/runtime/random.js";
-import type { ServeConfig } from "../config/config.js";
-import { loadClusterSecret } from "../config/secret-file.js";
-import type { EdgeGate } from "../protocols/http/context.js";
-import type { ClusterControl } from "../replica/cluster-control.js";
-import { dialMember } from "../replica/feed/net/dial-member.js";
-import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
-import type { Purpose } from "../replica/feed/net/proof.js";
-import { registerServingGauges } from "../replica/gauges.js";
-import { newLocalSecret } from "../services/security/local-secret.js";
-import { startCore, stopCore } from "./core.js";
-import { EdgeCore } from "./edge-core.js";
-import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.js";
-import type { StartupObserver } from "./lifecycle.js";
-import { edgeSources } from "./monitoring.js";
-import { feedLimits, systemServingPorts } from "./ports.js";
-import { passwordsOfNode, reportUsageToNode, verdictsOfNode } from "./shared-limits.js";
+import { assertInvariant } from "../base/errors.ts";
+import { everyStep } from "../base/runtime/every-step.ts";
+import { version } from "../base/runtime/package.ts";
+import { systemRandom } from "../base/runtime/random.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { loadClusterSecret } from "../config/secret-file.ts";
+import type { EdgeGate } from "../protocols/http/context.ts";
+import type { ClusterControl } from "../replica/cluster-control.ts";
+import { dialMember } from "../replica/feed/net/dial-member.ts";
+import { feedSocketOf } from "../replica/feed/net/feed-socket.ts";
+import type { Purpose } from "../replica/feed/net/proof.ts";
+import { registerServingGauges } from "../replica/gauges.ts";
+import { newLocalSecret } from "../services/security/local-secret.ts";
+import { startCore, stopCore } from "./core.ts";
+import { EdgeCore } from "./edge-core.ts";
+import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.ts";
+import type { StartupObserver } from "./lifecycle.ts";
+import { edgeSources } from "./monitoring.ts";
+import { feedLimits, systemServingPorts } from "./ports.ts";
+import { passwordsOfNode, reportUsageToNode, verdictsOfNode } from "./shared-limits.ts";
 
 /**
  * How an edge node or a worker process identifies itself and connects to the Raft members from which it

@@ -7,17 +7,17 @@
  * - It dials the other nodes of `--initial-cluster`, and bootstraps a cluster only if they all confirm that
  *   it is new. A majority is not enough, because that could consist of wiped members.
  */
-import { ClusterError } from "../../cluster/base/errors.js";
-import { isReplacementId, isSameOrReplacementId } from "../../cluster/base/replacement-ids.js";
-import type { NodeId } from "../../cluster/base/types.js";
-import { type InboundDial, type ProbeResult, refusalText } from "../../cluster/transport/handshake.js";
-import { asError } from "../../common/errors.js";
-import type { Clock } from "../base/runtime/clock.js";
-import type { Founder } from "../config/config.js";
-import type { JoinTicket } from "../replica/cluster-control.js";
-import { type Lifecycle, sleep } from "./lifecycle.js";
-import { trackingRejection } from "./peer-rejection.js";
-import type { PeerGate, PeerNetwork, PeerPorts } from "./peers.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import { isReplacementId, isSameOrReplacementId } from "../../cluster/base/replacement-ids.ts";
+import type { NodeId } from "../../cluster/base/types.ts";
+import { type InboundDial, type ProbeResult, refusalText } from "../../cluster/transport/handshake.ts";
+import { asError } from "../../common/errors.ts";
+import type { Clock } from "../base/runtime/clock.ts";
+import type { Founder } from "../config/config.ts";
+import type { JoinTicket } from "../replica/cluster-control.ts";
+import { type Lifecycle, sleep } from "./lifecycle.ts";
+import { trackingRejection } from "./peer-rejection.ts";
+import type { PeerGate, PeerNetwork, PeerPorts } from "./peers.ts";
 
 export interface EmptyNodePorts extends Omit<PeerPorts, "directory"> {
   /** The random id of the empty data directory. */

@@ -3,17 +3,17 @@
  * serve clients without a log of their own. This file contains only wiring.
  */
 
-import type { RaftNode } from "../../cluster/node.js";
-import type { Replica } from "../replica/applying/replica.js";
-import type { TagRenewal } from "../replica/durability/tag-renewal.js";
-import { EdgeList } from "../replica/feed/edge-list.js";
-import { Feeds } from "../replica/feed/feeds.js";
-import type { MemberStatus } from "../replica/feed/protocol.js";
-import type { GroupControl } from "../replica/group-control.js";
-import { diskStatusOf } from "../replica/storage.js";
-import { seriesHandlers } from "../store/summaries/remote.js";
-import type { MemberPorts } from "./ports.js";
-import type { Serving } from "./serving.js";
+import type { RaftNode } from "../../cluster/node.ts";
+import type { Replica } from "../replica/applying/replica.ts";
+import type { TagRenewal } from "../replica/durability/tag-renewal.ts";
+import { EdgeList } from "../replica/feed/edge-list.ts";
+import { Feeds } from "../replica/feed/feeds.ts";
+import type { MemberStatus } from "../replica/feed/protocol.ts";
+import type { GroupControl } from "../replica/group-control.ts";
+import { diskStatusOf } from "../replica/storage.ts";
+import { seriesHandlers } from "../store/summaries/remote.ts";
+import type { MemberPorts } from "./ports.ts";
+import type { Serving } from "./serving.ts";
 
 interface Parts {
   readonly raft: RaftNode;

@@ -3,54 +3,54 @@
  * MQTT and HTTP servers. Every process that serves clients uses them, whether or not it runs Raft.
  */
 
-import { onMemoryCheck } from "../../common/memory-check.js";
-import { assertInvariant, PAUSED } from "../base/errors.js";
-import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.js";
-import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
-import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
-import { givenMemory, processBytes, shareMemory } from "../base/runtime/given-memory.js";
-import type { Logger } from "../base/runtime/logger.js";
-import { collectWhenIdle, guardMemory } from "../base/runtime/memory-guard.js";
-import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.js";
-import { openFilesMax, socketsWithin } from "../base/runtime/open-files.js";
-import { version } from "../base/runtime/package.js";
-import { systemRandom } from "../base/runtime/random.js";
-import { StallSensor } from "../base/runtime/stall-sensor.js";
-import { systemThreadMeter } from "../base/runtime/thread-times.js";
-import type { ServeConfig } from "../config/config.js";
-import { isLoopback, startsOpen } from "../config/hosts.js";
-import { peerSettings } from "../config/peer-address.js";
-import { type ClusterSecret, loadClusterSecret } from "../config/secret-file.js";
-import { checkDestination, systemAddresses } from "../protocols/dial/addresses.js";
-import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
-import { HttpListener } from "../protocols/http/server/listener.js";
-import { createHttpServer, type HttpServer } from "../protocols/http/server/server.js";
-import type { PortSharing } from "../protocols/listen/sharing.js";
-import { TlsService } from "../protocols/listen/tls-service.js";
-import { createMqttServer, type MqttServer } from "../protocols/mqtt/server.js";
-import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
-import { SocketBudget } from "../protocols/socket-budget.js";
-import type { NodeBroker } from "../replica/broker.js";
-import { ClientEvents, eventBytesWithin } from "../services/overview/clients/events.js";
-import { createAuthenticator, type OwnAuthenticator } from "../services/security/authenticator.js";
-import type { Authenticator } from "../services/security/credentials.js";
-import { Gate } from "../services/security/gate.js";
-import type { Authenticate } from "../services/security/login-question.js";
-import { loadCertificate, type ServedCertificate } from "../services/security/served-certificate.js";
-import type { LoginService, Verdicts } from "../services/security/service/login-service.js";
+import { onMemoryCheck } from "../../common/memory-check.ts";
+import { assertInvariant, PAUSED } from "../base/errors.ts";
+import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.ts";
+import { limits, waitingRequestsWithin } from "../base/limits/limits.ts";
+import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.ts";
+import { givenMemory, processBytes, shareMemory } from "../base/runtime/given-memory.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import { collectWhenIdle, guardMemory } from "../base/runtime/memory-guard.ts";
+import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.ts";
+import { openFilesMax, socketsWithin } from "../base/runtime/open-files.ts";
+import { version } from "../base/runtime/package.ts";
+import { systemRandom } from "../base/runtime/random.ts";
+import { StallSensor } from "../base/runtime/stall-sensor.ts";
+import { systemThreadMeter } from "../base/runtime/thread-times.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { isLoopback, startsOpen } from "../config/hosts.ts";
+import { peerSettings } from "../config/peer-address.ts";
+import { type ClusterSecret, loadClusterSecret } from "../config/secret-file.ts";
+import { checkDestination, systemAddresses } from "../protocols/dial/addresses.ts";
+import type { NodeFacts, NodeServices } from "../protocols/http/context.ts";
+import { HttpListener } from "../protocols/http/server/listener.ts";
+import { createHttpServer, type HttpServer } from "../protocols/http/server/server.ts";
+import type { PortSharing } from "../protocols/listen/sharing.ts";
+import { TlsService } from "../protocols/listen/tls-service.ts";
+import { createMqttServer, type MqttServer } from "../protocols/mqtt/server.ts";
+import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.ts";
+import { SocketBudget } from "../protocols/socket-budget.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import { ClientEvents, eventBytesWithin } from "../services/overview/clients/events.ts";
+import { createAuthenticator, type OwnAuthenticator } from "../services/security/authenticator.ts";
+import type { Authenticator } from "../services/security/credentials.ts";
+import { Gate } from "../services/security/gate.ts";
+import type { Authenticate } from "../services/security/login-question.ts";
+import { loadCertificate, type ServedCertificate } from "../services/security/served-certificate.ts";
+import type { LoginService, Verdicts } from "../services/security/service/login-service.ts";
 import {
   configuredLoginService,
   type ServiceSource,
   serviceOf,
-} from "../services/security/service/open-service.js";
-import { ServiceAuthenticator } from "../services/security/service/service-authenticator.js";
-import { registerUsage } from "../services/security/usage.js";
-import { clientBuffers } from "./client-buffers.js";
-import { Lifecycle } from "./lifecycle.js";
-import { type MonitoredSources, startMonitoring } from "./monitoring.js";
-import type { FrontParts } from "./ports.js";
-import type { Serving } from "./serving.js";
-import { ownMemory, payloadLimit, workerCount } from "./workers/sizing.js";
+} from "../services/security/service/open-service.ts";
+import { ServiceAuthenticator } from "../services/security/service/service-authenticator.ts";
+import { registerUsage } from "../services/security/usage.ts";
+import { clientBuffers } from "./client-buffers.ts";
+import { Lifecycle } from "./lifecycle.ts";
+import { type MonitoredSources, startMonitoring } from "./monitoring.ts";
+import type { FrontParts } from "./ports.ts";
+import type { Serving } from "./serving.ts";
+import { ownMemory, payloadLimit, workerCount } from "./workers/sizing.ts";
 
 const OPEN_TO_ALL =
   "no login is required: every client that reaches this address may publish, subscribe and delete topics";

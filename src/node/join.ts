@@ -1,12 +1,12 @@
 /** Joins a cluster by sending an HTTP request to one of its members, and retries until a member responds. */
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
-import { asError } from "../../common/errors.js";
-import { FatalError } from "../base/errors.js";
-import { sendRequest, textOf } from "../base/runtime/http-request.js";
-import type { Logger } from "../base/runtime/logger.js";
-import { type JoinTicket, type NewMember, retentionSettingsShape } from "../replica/cluster-control.js";
-import { JOIN_PROOF_HEADER, joinProof } from "../services/security/join-proof.js";
+import { asError } from "../../common/errors.ts";
+import { FatalError } from "../base/errors.ts";
+import { sendRequest, textOf } from "../base/runtime/http-request.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import { type JoinTicket, type NewMember, retentionSettingsShape } from "../replica/cluster-control.ts";
+import { JOIN_PROOF_HEADER, joinProof } from "../services/security/join-proof.ts";
 
 const ticketShape = z.object({
   clusterId: z.string(),

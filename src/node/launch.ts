@@ -1,17 +1,17 @@
 /** The startup steps that the command line and embedding programs have in common. */
 
-import { assertNotWindows } from "../../cluster/log/directory-lock.js";
-import { formatExactBytes } from "../../common/units.js";
-import { FatalError } from "../base/errors.js";
-import { MEMORY_BYTES_MIN } from "../base/limits/limits.js";
-import { loadArgon2 } from "../base/runtime/argon2-binary.js";
-import { containerBytes } from "../base/runtime/given-memory.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { ServeConfig } from "../config/config.js";
-import { loadClusterSecret } from "../config/secret-file.js";
-import { loadLmdb } from "../store/state/lmdb-binary.js";
-import type { dryRunNode } from "./check.js";
-import type { RunningNode, StartOptions } from "./node.js";
+import { assertNotWindows } from "../../cluster/log/directory-lock.ts";
+import { formatExactBytes } from "../../common/units.ts";
+import { FatalError } from "../base/errors.ts";
+import { MEMORY_BYTES_MIN } from "../base/limits/limits.ts";
+import { loadArgon2 } from "../base/runtime/argon2-binary.ts";
+import { containerBytes } from "../base/runtime/given-memory.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { loadClusterSecret } from "../config/secret-file.ts";
+import { loadLmdb } from "../store/state/lmdb-binary.ts";
+import type { dryRunNode } from "./check.ts";
+import type { RunningNode, StartOptions } from "./node.ts";
 
 /**
  * Logs the given configuration warnings, and warns about unsafe settings. Throws `ConfigError` if the cluster
@@ -37,14 +37,14 @@ export function logConfigWarnings(config: ServeConfig, log: Logger, warnings: re
  */
 export async function loadAndStart(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
   await prepare(config);
-  const { startNode } = await import("./node.js");
+  const { startNode } = await import("./node.ts");
   return await startNode(config, options);
 }
 
 /** Loads the node's modules and performs a dry run of startup. See `dryRunNode`. */
 export async function loadAndCheck(...given: Parameters<typeof dryRunNode>): ReturnType<typeof dryRunNode> {
   await prepare(given[0]);
-  return await (await import("./check.js")).dryRunNode(...given);
+  return await (await import("./check.ts")).dryRunNode(...given);
 }
 
 async function prepare({ edgeOf }: ServeConfig): Promise<void> {
@@ -57,6 +57,6 @@ async function prepare({ edgeOf }: ServeConfig): Promise<void> {
   loadLmdb();
   loadArgon2();
   // Load the modules in stages, because opening them all at once can exceed a low file descriptor limit.
-  await import("../base/runtime/metrics.js");
-  await import("../protocols/mqtt/server.js");
+  await import("../base/runtime/metrics.ts");
+  await import("../protocols/mqtt/server.ts");
 }

@@ -1,10 +1,10 @@
 /** The node's phase, readiness and fatal error, shared by all its parts. */
 
-import { CANNOT_COMMIT, type ErrorCode, PAUSED } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import type { Clock } from "../base/runtime/clock.js";
-import type { Readiness } from "../replica/broker.js";
-import type { Command } from "../state-machine/command.js";
+import { CANNOT_COMMIT, type ErrorCode, PAUSED } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import type { Clock } from "../base/runtime/clock.ts";
+import type { Readiness } from "../replica/broker.ts";
+import type { Command } from "../state-machine/command.ts";
 
 const CUT_OFF = "this node is cut off from its cluster or far behind it: use another node";
 

@@ -2,12 +2,12 @@
  * Lets one process of the cluster ask another for monitoring data (see `NodeQuery`). The requests travel over
  * the connections that already exist for replication.
  */
-import type { CallParams } from "../../cluster/transport/transport.js";
-import type { LinkResponse } from "../replica/feed/link.js";
-import { MY_MEMBER, type NodeLinks } from "../replica/peers/node-query.js";
-import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
-import type { Core } from "./core.js";
-import type { EdgeCore } from "./edge-core.js";
+import type { CallParams } from "../../cluster/transport/transport.ts";
+import type { LinkResponse } from "../replica/feed/link.ts";
+import { MY_MEMBER, type NodeLinks } from "../replica/peers/node-query.ts";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.ts";
+import type { Core } from "./core.ts";
+import type { EdgeCore } from "./edge-core.ts";
 
 const TIMEOUT_MS = 2_000;
 /**

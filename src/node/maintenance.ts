@@ -6,40 +6,40 @@
  * - For topics: removing empty ones, reporting evicted ones, and publishing recurring messages.
  */
 
-import type { RaftNode } from "../../cluster/node.js";
-import { FOREVER, limits as usualLimits } from "../base/limits/limits.js";
-import type { LogClock } from "../commands/log-clock.js";
-import type { Replica } from "../replica/applying/replica.js";
-import type { DiskQuotas } from "../replica/disk/disk-quotas.js";
-import type { TopicEvictor } from "../replica/eviction/topic-evictor.js";
-import { EdgeClusterVersions } from "../replica/feed/edge-cluster-versions.js";
-import type { EdgeList } from "../replica/feed/edge-list.js";
-import type { Feeds } from "../replica/feed/feeds.js";
-import { ClusterVersionUpgrader } from "../replica/maintenance/cluster-version-upgrader.js";
-import type { DueMessageGate } from "../replica/maintenance/due-message-gate.js";
-import { EmptyTopicRemover } from "../replica/maintenance/empty-topic-remover.js";
-import { createEmptyTopicsCheck } from "../replica/maintenance/empty-topics.js";
-import { NodeLiveness } from "../replica/maintenance/node-liveness.js";
-import { ServingUpgrader } from "../replica/maintenance/serving-upgrader.js";
-import { Timekeeper } from "../replica/maintenance/timekeeper.js";
-import type { Submitter } from "../replica/submitting/submitter.js";
-import { CatchUpWatch } from "../replica/watches/catch-up-watch.js";
-import type { ContactWatch } from "../replica/watches/contact-watch.js";
-import { LostEdges } from "../services/lost-edges.js";
-import { MemberViews } from "../services/overview/members/member-views.js";
-import { SelfRepair } from "../services/repair/self-repair.js";
-import { createReplacementReport } from "../services/replacements.js";
-import { Eraser } from "../services/retention/eraser.js";
-import { MemberSettings } from "../services/retention/member-settings.js";
-import { createRetention, type RetentionService } from "../services/retention/service.js";
-import { TopicEvictions } from "../services/retention/topic-evictions.js";
-import { nextOccurrence } from "../services/schedules/cron.js";
-import { CronTimes } from "../services/schedules/cron-times.js";
-import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
-import type { MemberService } from "../services/service.js";
-import { createVoterFitness } from "../services/voter-fitness.js";
-import { isEdge } from "../state-machine/effects.js";
-import type { MemberPorts } from "./ports.js";
+import type { RaftNode } from "../../cluster/node.ts";
+import { FOREVER, limits as usualLimits } from "../base/limits/limits.ts";
+import type { LogClock } from "../commands/log-clock.ts";
+import type { Replica } from "../replica/applying/replica.ts";
+import type { DiskQuotas } from "../replica/disk/disk-quotas.ts";
+import type { TopicEvictor } from "../replica/eviction/topic-evictor.ts";
+import { EdgeClusterVersions } from "../replica/feed/edge-cluster-versions.ts";
+import type { EdgeList } from "../replica/feed/edge-list.ts";
+import type { Feeds } from "../replica/feed/feeds.ts";
+import { ClusterVersionUpgrader } from "../replica/maintenance/cluster-version-upgrader.ts";
+import type { DueMessageGate } from "../replica/maintenance/due-message-gate.ts";
+import { EmptyTopicRemover } from "../replica/maintenance/empty-topic-remover.ts";
+import { createEmptyTopicsCheck } from "../replica/maintenance/empty-topics.ts";
+import { NodeLiveness } from "../replica/maintenance/node-liveness.ts";
+import { ServingUpgrader } from "../replica/maintenance/serving-upgrader.ts";
+import { Timekeeper } from "../replica/maintenance/timekeeper.ts";
+import type { Submitter } from "../replica/submitting/submitter.ts";
+import { CatchUpWatch } from "../replica/watches/catch-up-watch.ts";
+import type { ContactWatch } from "../replica/watches/contact-watch.ts";
+import { LostEdges } from "../services/lost-edges.ts";
+import { MemberViews } from "../services/overview/members/member-views.ts";
+import { SelfRepair } from "../services/repair/self-repair.ts";
+import { createReplacementReport } from "../services/replacements.ts";
+import { Eraser } from "../services/retention/eraser.ts";
+import { MemberSettings } from "../services/retention/member-settings.ts";
+import { createRetention, type RetentionService } from "../services/retention/service.ts";
+import { TopicEvictions } from "../services/retention/topic-evictions.ts";
+import { nextOccurrence } from "../services/schedules/cron.ts";
+import { CronTimes } from "../services/schedules/cron-times.ts";
+import { ScheduleKeeper } from "../services/schedules/schedule-keeper.ts";
+import type { MemberService } from "../services/service.ts";
+import { createVoterFitness } from "../services/voter-fitness.ts";
+import { isEdge } from "../state-machine/effects.ts";
+import type { MemberPorts } from "./ports.ts";
 
 /** The components through which maintenance tasks read and change the replicated state. */
 export interface MaintenanceParts {

@@ -3,35 +3,35 @@
  * stores, snapshots and background tasks. Clients and subscribers are handled in serving.ts. This file
  * contains only wiring.
  */
-import { ClusterError } from "../../cluster/base/errors.js";
-import { RaftNode } from "../../cluster/node.js";
-import { ConfigError } from "../base/errors.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import { RaftNode } from "../../cluster/node.ts";
+import { ConfigError } from "../base/errors.ts";
 import {
   batchNameOf,
   markLacksCapacity,
   withLeaderTime,
   withoutPublishers,
-} from "../commands/patch-header.js";
-import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
-import type { DiskStatus } from "../replica/admission/check.js";
-import { Replica } from "../replica/applying/replica.js";
-import { awaitedByCopy, handleCopiedDirectory } from "../replica/directory/copied-directory.js";
-import { GROUP } from "../replica/directory/data-directory.js";
-import type { DiskFreeSpace } from "../replica/disk/disk-quotas.js";
-import { SyncPolicy } from "../replica/durability/sync-policy.js";
-import { TagRenewal } from "../replica/durability/tag-renewal.js";
-import type { EdgeList } from "../replica/feed/edge-list.js";
-import type { Feeds } from "../replica/feed/feeds.js";
-import { GroupControl } from "../replica/group-control.js";
-import { DueMessageGate } from "../replica/maintenance/due-message-gate.js";
-import { diskStatusOf, spaceOf } from "../replica/storage.js";
-import type { GenesisCommand } from "../state-machine/command.js";
-import { createFeeding } from "./feeding.js";
-import { sleep } from "./lifecycle.js";
-import { createMaintenance, type MemberMaintenance } from "./maintenance.js";
-import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
-import type { MemberPorts } from "./ports.js";
-import type { Serving, StateListener, Upstream } from "./serving.js";
+} from "../commands/patch-header.ts";
+import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.ts";
+import type { DiskStatus } from "../replica/admission/check.ts";
+import { Replica } from "../replica/applying/replica.ts";
+import { awaitedByCopy, handleCopiedDirectory } from "../replica/directory/copied-directory.ts";
+import { GROUP } from "../replica/directory/data-directory.ts";
+import type { DiskFreeSpace } from "../replica/disk/disk-quotas.ts";
+import { SyncPolicy } from "../replica/durability/sync-policy.ts";
+import { TagRenewal } from "../replica/durability/tag-renewal.ts";
+import type { EdgeList } from "../replica/feed/edge-list.ts";
+import type { Feeds } from "../replica/feed/feeds.ts";
+import { GroupControl } from "../replica/group-control.ts";
+import { DueMessageGate } from "../replica/maintenance/due-message-gate.ts";
+import { diskStatusOf, spaceOf } from "../replica/storage.ts";
+import type { GenesisCommand } from "../state-machine/command.ts";
+import { createFeeding } from "./feeding.ts";
+import { sleep } from "./lifecycle.ts";
+import { createMaintenance, type MemberMaintenance } from "./maintenance.ts";
+import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.ts";
+import type { MemberPorts } from "./ports.ts";
+import type { Serving, StateListener, Upstream } from "./serving.ts";
 
 /** How often a starting node checks whether the cluster has committed the log entry that initializes it. */
 const START_POLL_MS = 2;

@@ -4,29 +4,29 @@
  */
 
 import { join } from "node:path";
-import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
-import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
-import { givenMemory } from "../base/runtime/given-memory.js";
-import type { BufferBudget } from "../protocols/buffer-budget.js";
-import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/context.js";
-import type { TlsService } from "../protocols/listen/tls-service.js";
-import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
-import type { SocketBudget } from "../protocols/socket-budget.js";
-import { NAMES } from "../replica/directory/data-directory.js";
-import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../replica/peers/node-query.js";
-import type { LastBackup } from "../services/backup/last-backup.js";
-import { type OverviewProblem, overviewQuestions } from "../services/overview/base/report.js";
-import { ClientFinder } from "../services/overview/clients/finder.js";
-import { StoredHistory } from "../services/overview/clients/history.js";
-import { clientMessages } from "../services/overview/clients/messages.js";
-import { NodeClients } from "../services/overview/clients/node-clients.js";
-import { SharedIds } from "../services/overview/clients/shared-ids.js";
-import { versionLimitProblems } from "../services/overview/health/cluster-version.js";
-import { directoryProblems, watchDirectory } from "../services/overview/health/data-directory.js";
-import { cannotCommitProblem, cutOffProblem } from "../services/overview/health/diagnosis.js";
-import { duplicateProblems } from "../services/overview/health/duplicate-members.js";
-import { nodeLimitUsage, stateLimitUsage } from "../services/overview/health/limit-usage.js";
-import { linkProber } from "../services/overview/health/link-probes.js";
+import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.ts";
+import { type Cancel, systemClock as clock } from "../base/runtime/clock.ts";
+import { givenMemory } from "../base/runtime/given-memory.ts";
+import type { BufferBudget } from "../protocols/buffer-budget.ts";
+import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/context.ts";
+import type { TlsService } from "../protocols/listen/tls-service.ts";
+import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.ts";
+import type { SocketBudget } from "../protocols/socket-budget.ts";
+import { NAMES } from "../replica/directory/data-directory.ts";
+import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../replica/peers/node-query.ts";
+import type { LastBackup } from "../services/backup/last-backup.ts";
+import { type OverviewProblem, overviewQuestions } from "../services/overview/base/report.ts";
+import { ClientFinder } from "../services/overview/clients/finder.ts";
+import { StoredHistory } from "../services/overview/clients/history.ts";
+import { clientMessages } from "../services/overview/clients/messages.ts";
+import { NodeClients } from "../services/overview/clients/node-clients.ts";
+import { SharedIds } from "../services/overview/clients/shared-ids.ts";
+import { versionLimitProblems } from "../services/overview/health/cluster-version.ts";
+import { directoryProblems, watchDirectory } from "../services/overview/health/data-directory.ts";
+import { cannotCommitProblem, cutOffProblem } from "../services/overview/health/diagnosis.ts";
+import { duplicateProblems } from "../services/overview/health/duplicate-members.ts";
+import { nodeLimitUsage, stateLimitUsage } from "../services/overview/health/limit-usage.ts";
+import { linkProber } from "../services/overview/health/link-probes.ts";
 import {
   certificateProblem,
   diskProblems,
@@ -38,35 +38,35 @@ import {
   proxyProblem,
   secretRotationProblem,
   userProblems,
-} from "../services/overview/health/problems.js";
+} from "../services/overview/health/problems.ts";
 import {
   busyProblems,
   clockProblems,
   descriptorProblems,
   logProblems,
   watchDescriptors,
-} from "../services/overview/health/process.js";
-import { fallingBehindProblems, leaderChangeProblems } from "../services/overview/health/replication.js";
-import { backlogProblems } from "../services/overview/health/storage.js";
-import { droppedProblems, overloadProblems } from "../services/overview/health/traffic.js";
-import { registerConsumerMetrics } from "../services/overview/metrics/consumer-metrics.js";
-import { registerGroupMetrics } from "../services/overview/metrics/group-metrics.js";
-import { NodeMetrics } from "../services/overview/metrics/node-metrics.js";
-import { registerProblemMetrics } from "../services/overview/metrics/problem-metrics.js";
-import { Overview, type OverviewSources } from "../services/overview/overview.js";
-import type { History } from "../services/overview/statistics/history.js";
-import { forScrapes, registerLagGauge } from "../services/overview/statistics/lags.js";
-import { Meters, STEP_MS } from "../services/overview/statistics/meters.js";
-import { expiresSoon } from "../services/security/served-certificate.js";
-import type { LoginService } from "../services/security/service/login-service.js";
-import type { UsageTracker } from "../services/security/usage.js";
-import type { MemberService } from "../services/service.js";
-import { isEdge, nodeOfProcess } from "../state-machine/effects.js";
-import type { Core } from "./core.js";
-import type { EdgeCore } from "./edge-core.js";
-import { edgeLinks, memberLinks } from "./links.js";
-import type { FrontParts } from "./ports.js";
-import type { Serving } from "./serving.js";
+} from "../services/overview/health/process.ts";
+import { fallingBehindProblems, leaderChangeProblems } from "../services/overview/health/replication.ts";
+import { backlogProblems } from "../services/overview/health/storage.ts";
+import { droppedProblems, overloadProblems } from "../services/overview/health/traffic.ts";
+import { registerConsumerMetrics } from "../services/overview/metrics/consumer-metrics.ts";
+import { registerGroupMetrics } from "../services/overview/metrics/group-metrics.ts";
+import { NodeMetrics } from "../services/overview/metrics/node-metrics.ts";
+import { registerProblemMetrics } from "../services/overview/metrics/problem-metrics.ts";
+import { Overview, type OverviewSources } from "../services/overview/overview.ts";
+import type { History } from "../services/overview/statistics/history.ts";
+import { forScrapes, registerLagGauge } from "../services/overview/statistics/lags.ts";
+import { Meters, STEP_MS } from "../services/overview/statistics/meters.ts";
+import { expiresSoon } from "../services/security/served-certificate.ts";
+import type { LoginService } from "../services/security/service/login-service.ts";
+import type { UsageTracker } from "../services/security/usage.ts";
+import type { MemberService } from "../services/service.ts";
+import { isEdge, nodeOfProcess } from "../state-machine/effects.ts";
+import type { Core } from "./core.ts";
+import type { EdgeCore } from "./edge-core.ts";
+import { edgeLinks, memberLinks } from "./links.ts";
+import type { FrontParts } from "./ports.ts";
+import type { Serving } from "./serving.ts";
 
 interface Front {
   /**

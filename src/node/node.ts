@@ -3,38 +3,38 @@
  * clients. Shutdown runs in reverse order. This file contains only wiring.
  */
 
-import { nodeDisk } from "../../common/node-disk.js";
-import { systemClock } from "../base/runtime/clock.js";
-import { everyStep } from "../base/runtime/every-step.js";
-import type { ServeConfig } from "../config/config.js";
-import { loadClusterSecret } from "../config/secret-file.js";
-import type { MemberFacts, MemberServices } from "../protocols/http/context.js";
-import type { TlsService } from "../protocols/listen/tls-service.js";
-import { TLS_MARK } from "../protocols/mqtt/refusal-notices.js";
-import { type DataDirectory, GROUP, openDataDirectory } from "../replica/directory/data-directory.js";
-import { MemberEdgeGate } from "../replica/feed/net/edge-gate.js";
-import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
-import { registerGauges } from "../replica/gauges.js";
-import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
-import { LastBackup } from "../services/backup/last-backup.js";
-import { MemberBackups } from "../services/backup/member-backups.js";
-import { isCertified } from "../services/security/certificate-files.js";
-import { LocalSecretFile } from "../services/security/local-secret.js";
-import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
-import { awaitIdentity, replacingIfOutdated, withNodeId } from "./auto-replace.js";
-import { type Core, createCore, startCore, stopCore } from "./core.js";
-import { startEdge } from "./edge-node.js";
-import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.js";
-import { type StartupObserver, StoppedEarly } from "./lifecycle.js";
-import { memberSources } from "./monitoring.js";
-import { trackingRejection } from "./peer-rejection.js";
-import { systemPorts } from "./ports.js";
-import { serveSharedLimits } from "./shared-limits.js";
-import { WipedFounderGuard } from "./wiped-founder.js";
-import { ownBounds, workerCount } from "./workers/sizing.js";
-import { Workers, type WorkersNode } from "./workers/workers.js";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import { everyStep } from "../base/runtime/every-step.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { loadClusterSecret } from "../config/secret-file.ts";
+import type { MemberFacts, MemberServices } from "../protocols/http/context.ts";
+import type { TlsService } from "../protocols/listen/tls-service.ts";
+import { TLS_MARK } from "../protocols/mqtt/refusal-notices.ts";
+import { type DataDirectory, GROUP, openDataDirectory } from "../replica/directory/data-directory.ts";
+import { MemberEdgeGate } from "../replica/feed/net/edge-gate.ts";
+import { feedSocketOf } from "../replica/feed/net/feed-socket.ts";
+import { registerGauges } from "../replica/gauges.ts";
+import { createStorage, diskNotice, type FileStorage } from "../replica/storage.ts";
+import { LastBackup } from "../services/backup/last-backup.ts";
+import { MemberBackups } from "../services/backup/member-backups.ts";
+import { isCertified } from "../services/security/certificate-files.ts";
+import { LocalSecretFile } from "../services/security/local-secret.ts";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.ts";
+import { awaitIdentity, replacingIfOutdated, withNodeId } from "./auto-replace.ts";
+import { type Core, createCore, startCore, stopCore } from "./core.ts";
+import { startEdge } from "./edge-node.ts";
+import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.ts";
+import { type StartupObserver, StoppedEarly } from "./lifecycle.ts";
+import { memberSources } from "./monitoring.ts";
+import { trackingRejection } from "./peer-rejection.ts";
+import { systemPorts } from "./ports.ts";
+import { serveSharedLimits } from "./shared-limits.ts";
+import { WipedFounderGuard } from "./wiped-founder.ts";
+import { ownBounds, workerCount } from "./workers/sizing.ts";
+import { Workers, type WorkersNode } from "./workers/workers.ts";
 
-export type { RunningNode } from "./front.js";
+export type { RunningNode } from "./front.ts";
 export type StartOptions = NodeStartOptions & StartupObserver;
 
 /**

@@ -1,6 +1,6 @@
-import { FatalError } from "../base/errors.js";
-import type { Lifecycle } from "./lifecycle.js";
-import type { PeerGate } from "./peers.js";
+import { FatalError } from "../base/errors.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import type { PeerGate } from "./peers.ts";
 
 /** Wraps `gate` so that it keeps `lifecycle.rejection` up to date. */
 export function trackingRejection(gate: PeerGate, lifecycle: Lifecycle): PeerGate {

@@ -4,26 +4,26 @@
  */
 
 import { createHash } from "node:crypto";
-import { EMPTY_CONF_STATE, type NodeId, type RosterMember } from "../../cluster/base/types.js";
-import type { NodeView, Origin, RaftNode } from "../../cluster/node.js";
+import { EMPTY_CONF_STATE, type NodeId, type RosterMember } from "../../cluster/base/types.ts";
+import type { NodeView, Origin, RaftNode } from "../../cluster/node.ts";
 import {
   type HandshakeRefusalCode,
   newProcessId,
   type PeerIdentity,
-} from "../../cluster/transport/handshake.js";
-import { TcpTransport, type TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
-import { timingsFor } from "../../cluster/transport/timings.js";
-import type { PeerView, Transport } from "../../cluster/transport/transport.js";
-import { FatalError } from "../base/errors.js";
-import { systemClock } from "../base/runtime/clock.js";
-import type { Logger } from "../base/runtime/logger.js";
-import { systemRandom } from "../base/runtime/random.js";
-import type { Founder, ServeConfig } from "../config/config.js";
-import { joinPeer, peerSettings } from "../config/peer-address.js";
-import { loadClusterSecret } from "../config/secret-file.js";
-import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
-import type { DataDirectory } from "../replica/directory/data-directory.js";
-import { joinCluster } from "./join.js";
+} from "../../cluster/transport/handshake.ts";
+import { TcpTransport, type TcpTransportOptions } from "../../cluster/transport/tcp-transport.ts";
+import { timingsFor } from "../../cluster/transport/timings.ts";
+import type { PeerView, Transport } from "../../cluster/transport/transport.ts";
+import { FatalError } from "../base/errors.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import { systemRandom } from "../base/runtime/random.ts";
+import type { Founder, ServeConfig } from "../config/config.ts";
+import { joinPeer, peerSettings } from "../config/peer-address.ts";
+import { loadClusterSecret } from "../config/secret-file.ts";
+import type { JoinTicket, NewMember } from "../replica/cluster-control.ts";
+import type { DataDirectory } from "../replica/directory/data-directory.ts";
+import { joinCluster } from "./join.ts";
 
 const OUTDATED_DIRECTORY =
   "If this member has run on another directory in the meantime, this one is outdated: start with the newer directory, or with an empty one to replace the member";

@@ -4,40 +4,40 @@
  * runs the same node code on them.
  */
 
-import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
-import type { BufferPool } from "../base/limits/buffer-pool.js";
-import { type GivenMemory, limits } from "../base/limits/limits.js";
-import { type Clock, systemClock, systemUptimeMs } from "../base/runtime/clock.js";
-import { givenMemory } from "../base/runtime/given-memory.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { Metrics } from "../base/runtime/metrics.js";
-import { type Random, systemRandom } from "../base/runtime/random.js";
-import type { StallSensor } from "../base/runtime/stall-sensor.js";
-import type { ServeConfig } from "../config/config.js";
-import { createDialer } from "../protocols/bridge/link.js";
-import { systemAddresses } from "../protocols/dial/addresses.js";
-import { systemDial } from "../protocols/dial/connect.js";
-import { envelopeJson } from "../protocols/http/message/envelope.js";
-import { propertyHeaders } from "../protocols/http/message/properties.js";
-import type { SocketBudget } from "../protocols/socket-budget.js";
-import { createWebhookSender } from "../protocols/webhook/sender.js";
-import type { Resources } from "../replica/admission/check.js";
-import type { DataDirectory } from "../replica/directory/data-directory.js";
-import type { FeedLimits } from "../replica/feed/link.js";
-import type { FileStorage, Storage } from "../replica/storage.js";
-import type { SubmitterOptions } from "../replica/submitting/submitter-options.js";
-import type { Dialer } from "../services/consumers/bridge/link.js";
-import type { PushSender } from "../services/consumers/sender.js";
-import type { ClientEvents } from "../services/overview/clients/events.js";
-import type { ScrubLimits } from "../services/repair/scrubber.js";
-import type { ErasureLimits } from "../services/retention/eraser.js";
-import type { ReplicaMaintenanceOptions } from "../services/retention/maintenance.js";
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
-import type { MachineOptions } from "../state-machine/machine.js";
-import type { FanoutLimits } from "../topics/registry.js";
-import type { Lifecycle } from "./lifecycle.js";
-import { type PeerPorts, systemNetwork } from "./peers.js";
-import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.js";
+import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.ts";
+import type { BufferPool } from "../base/limits/buffer-pool.ts";
+import { type GivenMemory, limits } from "../base/limits/limits.ts";
+import { type Clock, systemClock, systemUptimeMs } from "../base/runtime/clock.ts";
+import { givenMemory } from "../base/runtime/given-memory.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import type { Metrics } from "../base/runtime/metrics.ts";
+import { type Random, systemRandom } from "../base/runtime/random.ts";
+import type { StallSensor } from "../base/runtime/stall-sensor.ts";
+import type { ServeConfig } from "../config/config.ts";
+import { createDialer } from "../protocols/bridge/link.ts";
+import { systemAddresses } from "../protocols/dial/addresses.ts";
+import { systemDial } from "../protocols/dial/connect.ts";
+import { envelopeJson } from "../protocols/http/message/envelope.ts";
+import { propertyHeaders } from "../protocols/http/message/properties.ts";
+import type { SocketBudget } from "../protocols/socket-budget.ts";
+import { createWebhookSender } from "../protocols/webhook/sender.ts";
+import type { Resources } from "../replica/admission/check.ts";
+import type { DataDirectory } from "../replica/directory/data-directory.ts";
+import type { FeedLimits } from "../replica/feed/link.ts";
+import type { FileStorage, Storage } from "../replica/storage.ts";
+import type { SubmitterOptions } from "../replica/submitting/submitter-options.ts";
+import type { Dialer } from "../services/consumers/bridge/link.ts";
+import type { PushSender } from "../services/consumers/sender.ts";
+import type { ClientEvents } from "../services/overview/clients/events.ts";
+import type { ScrubLimits } from "../services/repair/scrubber.ts";
+import type { ErasureLimits } from "../services/retention/eraser.ts";
+import type { ReplicaMaintenanceOptions } from "../services/retention/maintenance.ts";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.ts";
+import type { MachineOptions } from "../state-machine/machine.ts";
+import type { FanoutLimits } from "../topics/registry.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import { type PeerPorts, systemNetwork } from "./peers.ts";
+import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.ts";
 
 /** The dependencies of the part of a node that serves clients. They include no Raft log, disk or peers. */
 export interface ServingPorts {

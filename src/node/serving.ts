@@ -4,38 +4,38 @@
  * or the disk, so it also works on a node that only copies another node's state.
  */
 
-import { checkMemory } from "../../common/memory-check.js";
-import { memoryLimitOf } from "../base/limits/limits.js";
-import { LogClock } from "../commands/log-clock.js";
-import { AdmissionControl } from "../replica/admission/admission.js";
-import type { DiskStatus } from "../replica/admission/check.js";
-import { FullSignal, type FullSignalOptions } from "../replica/admission/full-signal.js";
-import { Ledger } from "../replica/admission/ledger.js";
-import { MemoryWatch, type MemoryWatchOptions } from "../replica/admission/memory-watch.js";
-import type { ReplicaOptions } from "../replica/applying/replica-options.js";
-import { SessionEvents } from "../replica/client-events.js";
-import { DiskQuotas, type DiskQuotasOptions } from "../replica/disk/disk-quotas.js";
-import { TopicEvictor } from "../replica/eviction/topic-evictor.js";
-import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
-import { EventIds } from "../replica/reading/event-id.js";
-import { expiryView, watchExpiries } from "../replica/reading/expiry-view.js";
-import { Submitter } from "../replica/submitting/submitter.js";
-import type { SubmitterOptions } from "../replica/submitting/submitter-options.js";
-import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
-import { ContactWatch, type ContactWatchOptions } from "../replica/watches/contact-watch.js";
-import { bridgesBy } from "../services/consumers/bridge/bridge.js";
-import { ConsumerService } from "../services/consumers/consumer-service.js";
-import { PresenceService } from "../services/presences.js";
-import type { QueueParts } from "../services/queues/parts.js";
-import { Requests } from "../services/requests/requests.js";
-import { CommandSchemaCheck } from "../services/schemas/schema-check.js";
-import { ShareService } from "../services/shares/share-service.js";
-import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.js";
-import type { Command } from "../state-machine/command.js";
-import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
-import type { Machine } from "../state-machine/machine.js";
-import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
-import type { ServingPorts } from "./ports.js";
+import { checkMemory } from "../../common/memory-check.ts";
+import { memoryLimitOf } from "../base/limits/limits.ts";
+import { LogClock } from "../commands/log-clock.ts";
+import { AdmissionControl } from "../replica/admission/admission.ts";
+import type { DiskStatus } from "../replica/admission/check.ts";
+import { FullSignal, type FullSignalOptions } from "../replica/admission/full-signal.ts";
+import { Ledger } from "../replica/admission/ledger.ts";
+import { MemoryWatch, type MemoryWatchOptions } from "../replica/admission/memory-watch.ts";
+import type { ReplicaOptions } from "../replica/applying/replica-options.ts";
+import { SessionEvents } from "../replica/client-events.ts";
+import { DiskQuotas, type DiskQuotasOptions } from "../replica/disk/disk-quotas.ts";
+import { TopicEvictor } from "../replica/eviction/topic-evictor.ts";
+import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.ts";
+import { EventIds } from "../replica/reading/event-id.ts";
+import { expiryView, watchExpiries } from "../replica/reading/expiry-view.ts";
+import { Submitter } from "../replica/submitting/submitter.ts";
+import type { SubmitterOptions } from "../replica/submitting/submitter-options.ts";
+import { topicsBefore, topicsOf } from "../replica/topic-directory.ts";
+import { ContactWatch, type ContactWatchOptions } from "../replica/watches/contact-watch.ts";
+import { bridgesBy } from "../services/consumers/bridge/bridge.ts";
+import { ConsumerService } from "../services/consumers/consumer-service.ts";
+import { PresenceService } from "../services/presences.ts";
+import type { QueueParts } from "../services/queues/parts.ts";
+import { Requests } from "../services/requests/requests.ts";
+import { CommandSchemaCheck } from "../services/schemas/schema-check.ts";
+import { ShareService } from "../services/shares/share-service.ts";
+import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.ts";
+import type { Command } from "../state-machine/command.ts";
+import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.ts";
+import type { Machine } from "../state-machine/machine.ts";
+import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.ts";
+import type { ServingPorts } from "./ports.ts";
 
 /**
  * The interface through which the code that serves clients reads the replicated state and proposes commands.

@@ -3,32 +3,32 @@
  * node: per-user quotas, the limit on password guesses, and calls to the external authentication service.
  */
 
-import { authenticationLimits } from "../base/limits/limits.js";
-import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
-import type { Feeds } from "../replica/feed/feeds.js";
-import type { Uplink } from "../replica/feed/uplink.js";
-import type { LoginQuestion } from "../services/security/login-question.js";
-import type { Passwords } from "../services/security/password-checker.js";
-import type { Verdicts } from "../services/security/service/login-service.js";
-import type { ServiceIdentity } from "../services/security/service/response.js";
+import { authenticationLimits } from "../base/limits/limits.ts";
+import { type Cancel, systemClock as clock } from "../base/runtime/clock.ts";
+import type { Feeds } from "../replica/feed/feeds.ts";
+import type { Uplink } from "../replica/feed/uplink.ts";
+import type { LoginQuestion } from "../services/security/login-question.ts";
+import type { Passwords } from "../services/security/password-checker.ts";
+import type { Verdicts } from "../services/security/service/login-service.ts";
+import type { ServiceIdentity } from "../services/security/service/response.ts";
 import {
   handlePasswordCheck,
   NodePasswords,
   type PasswordCheckRequest,
   type PasswordCheckResponse,
-} from "../services/security/shared/node-passwords.js";
+} from "../services/security/shared/node-passwords.ts";
 import {
   type AuthenticationResponse,
   toAuthenticationResponse,
-} from "../services/security/shared/node-requests.js";
-import { nodeVerdicts } from "../services/security/shared/node-verdicts.js";
+} from "../services/security/shared/node-requests.ts";
+import { nodeVerdicts } from "../services/security/shared/node-verdicts.ts";
 import {
   UsageLedger,
   type UsageReport,
   type UsageResponse,
-} from "../services/security/shared/usage-ledger.js";
-import { UsageReporter } from "../services/security/shared/usage-reporter.js";
-import type { UsageRow, UsageTracker } from "../services/security/usage.js";
+} from "../services/security/shared/usage-ledger.ts";
+import { UsageReporter } from "../services/security/shared/usage-reporter.ts";
+import type { UsageRow, UsageTracker } from "../services/security/usage.ts";
 
 /**
  * The timeout of a worker's authentication request to the main process. It is longer than the main process

@@ -8,15 +8,15 @@
 
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ClusterError } from "../../cluster/base/errors.js";
-import type { RaftNode } from "../../cluster/node.js";
-import type { PeerIdentity } from "../../cluster/transport/handshake.js";
-import { DEFAULT_TIMINGS } from "../../cluster/transport/timings.js";
-import { systemClock } from "../base/runtime/clock.js";
-import { peerSettings } from "../config/peer-address.js";
-import { NAMES } from "../replica/directory/data-directory.js";
-import { sleep } from "./lifecycle.js";
-import type { NodeParts } from "./ports.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import type { RaftNode } from "../../cluster/node.ts";
+import type { PeerIdentity } from "../../cluster/transport/handshake.ts";
+import { DEFAULT_TIMINGS } from "../../cluster/transport/timings.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import { peerSettings } from "../config/peer-address.ts";
+import { NAMES } from "../replica/directory/data-directory.ts";
+import { sleep } from "./lifecycle.ts";
+import type { NodeParts } from "./ports.ts";
 
 /** The longest time between a running member's attempts to connect to an unreachable peer. */
 const REDIAL_MS = DEFAULT_TIMINGS.refusedMaxMs + DEFAULT_TIMINGS.connectMs;

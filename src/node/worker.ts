@@ -3,18 +3,18 @@
  * receives its settings, certificate and client connections from the node's main process.
  */
 import type { Server, Socket } from "node:net";
-import { asError } from "../../common/errors.js";
-import { FatalError } from "../base/errors.js";
-import { chooseMemory } from "../base/runtime/given-memory.js";
-import { createLogger, type Logger, type LogLevel } from "../base/runtime/logger.js";
-import { version } from "../base/runtime/package.js";
-import { tuneThread } from "../base/runtime/tune-thread.js";
-import { ClientChains } from "../services/security/client-chains.js";
-import type { ServedCertificate } from "../services/security/served-certificate.js";
-import { startEdge } from "./edge-node.js";
-import { StoppedEarly } from "./lifecycle.js";
-import { Arrivals } from "./workers/arrivals.js";
-import { EdgeRelay } from "./workers/edge-relay.js";
+import { asError } from "../../common/errors.ts";
+import { FatalError } from "../base/errors.ts";
+import { chooseMemory } from "../base/runtime/given-memory.ts";
+import { createLogger, type Logger, type LogLevel } from "../base/runtime/logger.ts";
+import { version } from "../base/runtime/package.ts";
+import { tuneThread } from "../base/runtime/tune-thread.ts";
+import { ClientChains } from "../services/security/client-chains.ts";
+import type { ServedCertificate } from "../services/security/served-certificate.ts";
+import { startEdge } from "./edge-node.ts";
+import { StoppedEarly } from "./lifecycle.ts";
+import { Arrivals } from "./workers/arrivals.ts";
+import { EdgeRelay } from "./workers/edge-relay.ts";
 import {
   deserializeFromIpc,
   type FromWorker,
@@ -22,9 +22,9 @@ import {
   type SentTls,
   type ToWorker,
   type WorkerStartParams,
-} from "./workers/messages.js";
-import { dialNode } from "./workers/private-port.js";
-import { workerConfig } from "./workers/sizing.js";
+} from "./workers/messages.ts";
+import { dialNode } from "./workers/private-port.ts";
+import { workerConfig } from "./workers/sizing.ts";
 
 let arrivals: Arrivals | undefined;
 let renewTls = (_tls: SentTls): void => undefined;

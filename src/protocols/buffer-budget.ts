@@ -5,8 +5,8 @@
  * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
  * clients could keep all of it, and block everyone else.
  */
-import type { BufferPool } from "../base/limits/buffer-pool.js";
-import type { Clock } from "../base/runtime/clock.js";
+import type { BufferPool } from "../base/limits/buffer-pool.ts";
+import type { Clock } from "../base/runtime/clock.ts";
 
 /**
  * When connections exceed the buffer memory limit, some are closed until usage falls to this fraction of the

@@ -3,11 +3,11 @@
  * During a connection storm, lines above a rate limit are counted instead of written.
  */
 
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { ClientEventInput, ClientEvents } from "../services/overview/clients/events.js";
-import type { ClientReason } from "../state-machine/sessions/commands.js";
-import type { ClientView } from "./protocol-server.js";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import type { ClientEventInput, ClientEvents } from "../services/overview/clients/events.ts";
+import type { ClientReason } from "../state-machine/sessions/commands.ts";
+import type { ClientView } from "./protocol-server.ts";
 
 /**
  * The maximum number of connect and disconnect log lines per `PERIOD_MS`. Logging is synchronous, so a

@@ -2,10 +2,10 @@
  * Refuses a delayed message or schedule that would outlive its sender's credentials. The protocol servers check
  * this before they submit the command, because the expiry of an identity is not replicated.
  */
-import { quoted } from "../../common/format.js";
-import type { Identity } from "../base/access/model.js";
-import type { Gate } from "../services/security/gate.js";
-import type { DelayTiming } from "./delay-rules.js";
+import { quoted } from "../../common/format.ts";
+import type { Identity } from "../base/access/model.ts";
+import type { Gate } from "../services/security/gate.ts";
+import type { DelayTiming } from "./delay-rules.ts";
 
 /**
  * Throws `not_authorized` if a token, or a login service's response, expires before the message is due. A

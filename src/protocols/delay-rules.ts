@@ -2,12 +2,12 @@
  * Parses and validates the delay, key and schedule of a delayed publish, in the same way for every protocol.
  */
 
-import { DAY_MS, readDuration, type Warn } from "../../common/units.js";
-import { invalid } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { isPrintable, utf8Bytes } from "../base/topic-names/topic-name.js";
-import { nextOccurrence, warningOfCron } from "../services/schedules/cron.js";
-import type { DelayCommand, Schedule } from "../state-machine/command.js";
+import { DAY_MS, readDuration, type Warn } from "../../common/units.ts";
+import { invalid } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { isPrintable, utf8Bytes } from "../base/topic-names/topic-name.ts";
+import { nextOccurrence, warningOfCron } from "../services/schedules/cron.ts";
+import type { DelayCommand, Schedule } from "../state-machine/command.ts";
 
 /**
  * The text that tells a client, in an error message, which values are valid for a publish delay. Like

@@ -3,8 +3,8 @@
  * rejects the request.
  */
 
-import type { Warn } from "../../common/units.js";
-import { invalid } from "../base/errors.js";
+import type { Warn } from "../../common/units.ts";
+import { invalid } from "../base/errors.ts";
 
 /**
  * Returns a warning callback for the duration parser that throws `invalid_request`. An ambiguous duration

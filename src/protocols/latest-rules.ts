@@ -1,8 +1,8 @@
 /** Parses the interval of latest-value delivery, which follows the same rules in every protocol. */
 
-import { readDuration } from "../../common/units.js";
-import { invalid } from "../base/errors.js";
-import { refuseAmbiguous } from "./duration-rules.js";
+import { readDuration } from "../../common/units.ts";
+import { invalid } from "../base/errors.ts";
+import { refuseAmbiguous } from "./duration-rules.ts";
 
 const INTERVAL_MS_MIN = 10;
 const INTERVAL_MS_MAX = 3_600_000;

@@ -3,12 +3,12 @@
  * topic, info text and grace period follow the same rules in every protocol.
  */
 
-import { readDuration } from "../../common/units.js";
-import { invalid, JangadaError } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { isTopicName, utf8Bytes } from "../base/topic-names/topic-name.js";
-import type { PresenceRequest } from "../services/presences.js";
-import { refuseAmbiguous } from "./duration-rules.js";
+import { readDuration } from "../../common/units.ts";
+import { invalid, JangadaError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { isTopicName, utf8Bytes } from "../base/topic-names/topic-name.ts";
+import type { PresenceRequest } from "../services/presences.ts";
+import { refuseAmbiguous } from "./duration-rules.ts";
 
 /**
  * The unparsed options with which a client asks for a presence, a retained message that lasts as long as its

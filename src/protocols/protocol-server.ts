@@ -2,9 +2,9 @@
  * Defines the interface that the MQTT and HTTP servers implement. A protocol server decodes client input into
  * commands, and encodes message batches for subscribers.
  */
-import type { CertificateId } from "../base/access/model.js";
-import type { MqttFacts } from "../services/overview/clients/own-clients.js";
-import type { MeteredSubscriber } from "../services/overview/statistics/lags.js";
+import type { CertificateId } from "../base/access/model.ts";
+import type { MqttFacts } from "../services/overview/clients/own-clients.ts";
+import type { MeteredSubscriber } from "../services/overview/statistics/lags.ts";
 
 /** A connected client, as GET /clients shows it. */
 export interface ClientView {

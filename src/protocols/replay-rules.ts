@@ -1,9 +1,9 @@
 /** Parses points in time for both HTTP and MQTT, and finds the position at which a history replay starts. */
 
-import { readDuration, type Warn } from "../../common/units.js";
-import { invalid } from "../base/errors.js";
-import type { NodeBroker } from "../replica/broker.js";
-import type { FilterSet } from "../topics/filter-set.js";
+import { readDuration, type Warn } from "../../common/units.ts";
+import { invalid } from "../base/errors.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import type { FilterSet } from "../topics/filter-set.ts";
 
 /**
  * The smallest accepted Unix timestamp in milliseconds, a date in 1973. Smaller numbers are probably seconds

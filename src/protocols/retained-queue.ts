@@ -4,12 +4,12 @@
  * a deleted message.
  */
 
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
-import { limits } from "../base/limits/limits.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../replica/broker.js";
-import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
-import { type Filter, FilterSet } from "../topics/filter-set.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.ts";
+import { type Filter, FilterSet } from "../topics/filter-set.ts";
 
 /**
  * The topics that had a retained message matching a client's filters when it subscribed. Their messages are

@@ -5,9 +5,9 @@
  */
 
 import type { Writable } from "node:stream";
-import { append, dropFirst, EMPTY } from "../../common/lists.js";
-import { SLAB_BYTES_MAX } from "../base/runtime/tune-thread.js";
-import type { BufferAccount, BufferBudget } from "./buffer-budget.js";
+import { append, dropFirst, EMPTY } from "../../common/lists.ts";
+import { SLAB_BYTES_MAX } from "../base/runtime/tune-thread.ts";
+import type { BufferAccount, BufferBudget } from "./buffer-budget.ts";
 
 const KIB = 1024;
 /**

@@ -5,13 +5,13 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { limits } from "../base/limits/limits.js";
-import type { OutgoingMessage } from "../state-machine/message.js";
+import { limits } from "../base/limits/limits.ts";
+import type { OutgoingMessage } from "../state-machine/message.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../state-machine/message-properties.js";
+} from "../state-machine/message-properties.ts";
 
 type Pairs = readonly (readonly [string, string])[];
 

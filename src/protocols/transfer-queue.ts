@@ -6,9 +6,9 @@
  * 2. A transfer within its share of `LIGHT_BYTES` never waits.
  * 3. If the queue stands still, the transfers whose clients have stalled are dropped.
  */
-import type { BufferPool } from "../base/limits/buffer-pool.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { FairOrder, Flow } from "../replica/scheduling/fair-order.js";
+import type { BufferPool } from "../base/limits/buffer-pool.ts";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import { FairOrder, Flow } from "../replica/scheduling/fair-order.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

@@ -1,7 +1,7 @@
 /** Parses the versions and conditions of compare-and-swap writes, for both HTTP and MQTT. */
 
-import { invalid } from "../base/errors.js";
-import type { RetainedVersion, VersionCondition } from "../state-machine/command.js";
+import { invalid } from "../base/errors.ts";
+import type { RetainedVersion, VersionCondition } from "../state-machine/command.ts";
 
 /**
  * Matches a retained message's version or ETag, with optional quotes. It tolerates the changes that

@@ -3,18 +3,18 @@
  * decisions about durable state.
  */
 
-import type { Identity } from "../base/access/model.js";
-import type { Command } from "../state-machine/command.js";
-import type { CommandResult, Effect } from "../state-machine/effects.js";
-import type { Queries } from "../state-machine/features.js";
-import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type { WhenInvalid } from "./admission/ledger.js";
-import type { MemoryWatch } from "./admission/memory-watch.js";
-import type { MessageReader } from "./reading/message-reader.js";
-import type { TopicReader } from "./reading/topic-reader.js";
-import type { Writes } from "./scheduling/write-scheduler.js";
+import type { Identity } from "../base/access/model.ts";
+import type { Command } from "../state-machine/command.ts";
+import type { CommandResult, Effect } from "../state-machine/effects.ts";
+import type { Queries } from "../state-machine/features.ts";
+import type { SubscribeRequest, Subscription } from "../topics/subscriber.ts";
+import type { WhenInvalid } from "./admission/ledger.ts";
+import type { MemoryWatch } from "./admission/memory-watch.ts";
+import type { MessageReader } from "./reading/message-reader.ts";
+import type { TopicReader } from "./reading/topic-reader.ts";
+import type { Writes } from "./scheduling/write-scheduler.ts";
 
-export type { ListedTopic, NodeStatistics as NodeFigures, TopicView } from "./reading/topic-reader.js";
+export type { ListedTopic, NodeStatistics as NodeFigures, TopicView } from "./reading/topic-reader.ts";
 export type { WhenInvalid };
 
 /** A member as GET /cluster shows it. */

@@ -2,17 +2,17 @@
  * Notifies the protocol servers of changes to the access rules and to their connected sessions, whether the
  * changes came from a log entry or a snapshot.
  */
-import type { AccessRules } from "../base/access/rules.js";
+import type { AccessRules } from "../base/access/rules.ts";
 import {
   type DisplacedReason,
   type Effect,
   itemsBeyond,
   type SessionOwner,
   sortByAssignment,
-} from "../state-machine/effects.js";
-import type { Machine, Topic } from "../state-machine/machine.js";
-import type { Session } from "../state-machine/sessions/session-view.js";
-import type { AccessListener, SessionListener } from "./broker.js";
+} from "../state-machine/effects.ts";
+import type { Machine, Topic } from "../state-machine/machine.ts";
+import type { Session } from "../state-machine/sessions/session-view.ts";
+import type { AccessListener, SessionListener } from "./broker.ts";
 
 export class AccessEvents {
   readonly #listeners: AccessListener[] = [];

@@ -1,6 +1,6 @@
 /** The interface for cluster administration. Any node accepts a request and forwards it to the leader. */
 import * as z from "zod";
-import type { ClusterStatus } from "./broker.js";
+import type { ClusterStatus } from "./broker.ts";
 
 /** A node that asks to join. */
 export interface NewMember {

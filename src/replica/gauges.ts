@@ -1,19 +1,19 @@
 /** The gauges of a node, computed at each GET /metrics. */
 
-import type { LogStore } from "../../cluster/log/log-store.js";
-import type { RaftNode } from "../../cluster/node.js";
-import type { Metrics } from "../base/runtime/metrics.js";
-import { version } from "../base/runtime/package.js";
-import type { LogClock } from "../commands/log-clock.js";
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
-import { FEATURES } from "../state-machine/features.js";
-import type { MemberStore } from "../store/member-store.js";
-import type { TopicBrokers } from "../topics/registry.js";
-import type { FullSignal } from "./admission/full-signal.js";
-import type { MemoryWatch } from "./admission/memory-watch.js";
-import type { Replica } from "./applying/replica.js";
-import type { DiskWatch } from "./disk/disk-watch.js";
-import type { Submitter } from "./submitting/submitter.js";
+import type { LogStore } from "../../cluster/log/log-store.ts";
+import type { RaftNode } from "../../cluster/node.ts";
+import type { Metrics } from "../base/runtime/metrics.ts";
+import { version } from "../base/runtime/package.ts";
+import type { LogClock } from "../commands/log-clock.ts";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.ts";
+import { FEATURES } from "../state-machine/features.ts";
+import type { MemberStore } from "../store/member-store.ts";
+import type { TopicBrokers } from "../topics/registry.ts";
+import type { FullSignal } from "./admission/full-signal.ts";
+import type { MemoryWatch } from "./admission/memory-watch.ts";
+import type { Replica } from "./applying/replica.ts";
+import type { DiskWatch } from "./disk/disk-watch.ts";
+import type { Submitter } from "./submitting/submitter.ts";
 
 export interface GaugeSources {
   readonly raft: RaftNode;

@@ -3,13 +3,13 @@
  * membership changes and leadership transfers.
  */
 
-import { ClusterError } from "../../cluster/base/errors.js";
-import type { RaftNode } from "../../cluster/node.js";
-import { isConnected } from "../../cluster/transport/transport.js";
-import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
-import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
-import type { ClusterStatus, MembershipView, NodeStatus } from "./broker.js";
-import type { ClusterControl, JoinTicket, NewMember } from "./cluster-control.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import type { RaftNode } from "../../cluster/node.ts";
+import { isConnected } from "../../cluster/transport/transport.ts";
+import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.ts";
+import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.ts";
+import type { ClusterStatus, MembershipView, NodeStatus } from "./broker.ts";
+import type { ClusterControl, JoinTicket, NewMember } from "./cluster-control.ts";
 
 export class GroupControl implements ClusterControl {
   readonly #raft: RaftNode;

@@ -4,24 +4,24 @@
  * to Raft.
  */
 
-import type { Identity } from "../base/access/model.js";
-import type { StallSensor } from "../base/runtime/stall-sensor.js";
-import { clientTopicOf } from "../base/topic-names/topic-name.js";
-import { replicableIdentity } from "../state-machine/access/codec.js";
+import type { Identity } from "../base/access/model.ts";
+import type { StallSensor } from "../base/runtime/stall-sensor.ts";
+import { clientTopicOf } from "../base/topic-names/topic-name.ts";
+import { replicableIdentity } from "../state-machine/access/codec.ts";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
   type DelayCommand,
   type OpenSessionCommand,
-} from "../state-machine/command.js";
-import { nodeOfProcess } from "../state-machine/effects.js";
-import { rulesOf } from "../state-machine/features.js";
-import type { Machine } from "../state-machine/machine.js";
-import type { TopicBrokers } from "../topics/registry.js";
-import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type { AdmissionControl } from "./admission/admission.js";
-import type { WhenInvalid } from "./admission/ledger.js";
-import type { Replica } from "./applying/replica.js";
+} from "../state-machine/command.ts";
+import { nodeOfProcess } from "../state-machine/effects.ts";
+import { rulesOf } from "../state-machine/features.ts";
+import type { Machine } from "../state-machine/machine.ts";
+import type { TopicBrokers } from "../topics/registry.ts";
+import type { SubscribeRequest, Subscription } from "../topics/subscriber.ts";
+import type { AdmissionControl } from "./admission/admission.ts";
+import type { WhenInvalid } from "./admission/ledger.ts";
+import type { Replica } from "./applying/replica.ts";
 import type {
   AccessListener,
   NodeBroker,
@@ -29,15 +29,15 @@ import type {
   Readiness,
   SessionListener,
   StateQueries,
-} from "./broker.js";
-import type { SessionEvents } from "./client-events.js";
-import type { NodeLiveness } from "./maintenance/node-liveness.js";
-import type { EventIds } from "./reading/event-id.js";
-import { MessageReader, type MessageReaderOptions } from "./reading/message-reader.js";
-import { TopicReader, type TopicReaderOptions } from "./reading/topic-reader.js";
-import type { Done } from "./submitting/batch.js";
-import type { SchemaCheck } from "./submitting/schema-revision.js";
-import type { Submitter } from "./submitting/submitter.js";
+} from "./broker.ts";
+import type { SessionEvents } from "./client-events.ts";
+import type { NodeLiveness } from "./maintenance/node-liveness.ts";
+import type { EventIds } from "./reading/event-id.ts";
+import { MessageReader, type MessageReaderOptions } from "./reading/message-reader.ts";
+import { TopicReader, type TopicReaderOptions } from "./reading/topic-reader.ts";
+import type { Done } from "./submitting/batch.ts";
+import type { SchemaCheck } from "./submitting/schema-revision.ts";
+import type { Submitter } from "./submitting/submitter.ts";
 
 export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;

@@ -3,10 +3,10 @@
  * `TopicDirectory` interface.
  */
 
-import type { Machine } from "../state-machine/machine.js";
-import type { TopicRef } from "../state-machine/message.js";
-import type { TopicDirectory } from "../topics/topic-selection.js";
-import type { PreSnapshotState } from "./client-events.js";
+import type { Machine } from "../state-machine/machine.ts";
+import type { TopicRef } from "../state-machine/message.ts";
+import type { TopicDirectory } from "../topics/topic-selection.ts";
+import type { PreSnapshotState } from "./client-events.ts";
 
 /**
  * Returns a `TopicDirectory` for the current state. `machine` is a getter because installing a snapshot

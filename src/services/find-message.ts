@@ -1,8 +1,8 @@
 /** Finds a message to trace or inspect. Unlike other reads, these include a message that has expired. */
-import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../replica/broker.js";
-import type { StoredMessage } from "../state-machine/message.js";
-import { FilterSet } from "../topics/filter-set.js";
+import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import type { StoredMessage } from "../state-machine/message.ts";
+import { FilterSet } from "../topics/filter-set.ts";
 
 /** The filter `#` does not match the topics that begin with `$`. */
 const ALL_TOPICS = new FilterSet(

@@ -2,12 +2,12 @@
  * Keeps reporting an edge that vanished without shutting down, after the cluster has declared it down. An edge
  * gets a new name at each start, so any edge that connects at about that time or later is its replacement.
  */
-import { formatSpan } from "../../common/format.js";
-import type { Clock } from "../base/runtime/clock.js";
-import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
-import type { OverviewProblem } from "./overview/base/report.js";
-import { HOUR_MS, problem } from "./overview/health/problems.js";
-import type { MemberService } from "./service.js";
+import { formatSpan } from "../../common/format.ts";
+import type { Clock } from "../base/runtime/clock.ts";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.ts";
+import type { OverviewProblem } from "./overview/base/report.ts";
+import { HOUR_MS, problem } from "./overview/health/problems.ts";
+import type { MemberService } from "./service.ts";
 
 export interface LostEdgesOptions {
   readonly nodes: () => { readonly edgeCount: number; up(): Iterable<{ readonly node: string }> };

@@ -6,12 +6,12 @@
  * write by the process that serves the new connection, so it needs no new cluster version.
  */
 import { createHash } from "node:crypto";
-import type { Identity } from "../base/access/model.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { NodeBroker } from "../replica/broker.js";
-import { immediateWrite } from "../state-machine/command.js";
-import { createMessage, type StoredMessage } from "../state-machine/message.js";
-import { NO_PROPERTIES, withUserProperty } from "../state-machine/message-properties.js";
+import type { Identity } from "../base/access/model.ts";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import { immediateWrite } from "../state-machine/command.ts";
+import { createMessage, type StoredMessage } from "../state-machine/message.ts";
+import { NO_PROPERTIES, withUserProperty } from "../state-machine/message-properties.ts";
 
 /** A connection that holds a presence, and has `info`. */
 interface Connection {

@@ -5,13 +5,13 @@
  * Each connect and disconnect is retried until it is committed, so clients can come and go while the cluster
  * has no leader.
  */
-import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import type { Identity } from "../base/access/model.js";
-import type { ErrorCode } from "../base/errors.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { NodeBroker } from "../replica/broker.js";
-import { holdId, PresenceInfo, type PresenceInfoOptions } from "./presence-info.js";
+import { RateLimitedLog } from "../../common/rate-limited-log.ts";
+import type { Identity } from "../base/access/model.ts";
+import type { ErrorCode } from "../base/errors.ts";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import type { Logger } from "../base/runtime/logger.ts";
+import type { NodeBroker } from "../replica/broker.ts";
+import { holdId, PresenceInfo, type PresenceInfoOptions } from "./presence-info.ts";
 
 export interface PresenceRequest {
   readonly topic: string;

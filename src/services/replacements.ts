@@ -2,13 +2,13 @@
  * Reports how often this member has replaced itself. The count comes from the removed ids in the membership,
  * because a member that keeps losing its disk can remember nothing.
  */
-import { isReplacementId, isSameOrReplacementId } from "../../cluster/base/replacement-ids.js";
-import type { NodeId } from "../../cluster/base/types.js";
-import type { Clock } from "../base/runtime/clock.js";
-import type { ServeConfig } from "../config/serve-config.js";
-import type { DataDirectory } from "../replica/directory/data-directory.js";
-import { HOUR_MS, problem } from "./overview/health/problems.js";
-import type { MemberService } from "./service.js";
+import { isReplacementId, isSameOrReplacementId } from "../../cluster/base/replacement-ids.ts";
+import type { NodeId } from "../../cluster/base/types.ts";
+import type { Clock } from "../base/runtime/clock.ts";
+import type { ServeConfig } from "../config/serve-config.ts";
+import type { DataDirectory } from "../replica/directory/data-directory.ts";
+import { HOUR_MS, problem } from "./overview/health/problems.ts";
+import type { MemberService } from "./service.ts";
 
 interface ReplacementReportOptions {
   readonly config: Pick<ServeConfig, "nodeId" | "configuredNodeId">;

@@ -7,8 +7,8 @@
  * through `NodeServices.ofMember`.
  */
 
-import type { Metrics } from "../base/runtime/metrics.js";
-import type { OverviewProblem, OverviewSection } from "./overview/base/report.js";
+import type { Metrics } from "../base/runtime/metrics.ts";
+import type { OverviewProblem, OverviewSection } from "./overview/base/report.ts";
 
 export interface MemberService {
   /**

@@ -1,12 +1,12 @@
 /** Supplies the facts that the choice of a leader needs and Raft does not know (see cluster/leader-policy.ts). */
-import type { Fitness } from "../../cluster/leader-policy.js";
-import type { FitnessSource, Leadership } from "../../cluster/leadership.js";
-import { RETENTION_KEYS } from "../config/serve-config.js";
-import type { SharedRetentionSettings } from "../replica/cluster-control.js";
-import { areLinked, canAcknowledge, type ViewsByMember } from "./overview/members/member-views.js";
-import type { SelfRepair } from "./repair/self-repair.js";
-import type { MemberSettings } from "./retention/member-settings.js";
-import type { MemberService } from "./service.js";
+import type { Fitness } from "../../cluster/leader-policy.ts";
+import type { FitnessSource, Leadership } from "../../cluster/leadership.ts";
+import { RETENTION_KEYS } from "../config/serve-config.ts";
+import type { SharedRetentionSettings } from "../replica/cluster-control.ts";
+import { areLinked, canAcknowledge, type ViewsByMember } from "./overview/members/member-views.ts";
+import type { SelfRepair } from "./repair/self-repair.ts";
+import type { MemberSettings } from "./retention/member-settings.ts";
+import type { MemberService } from "./service.ts";
 
 export interface VoterFitnessOptions {
   readonly nodeId: string;

@@ -7,10 +7,10 @@
  * them. The unused ones are dropped again before the next entry.
  */
 
-import type { StateSize } from "../base/limits/limits.js";
-import type { Command } from "./command.js";
-import { FEATURES, IN_HOOK_ORDER, stateSizeOf } from "./features.js";
-import type { State } from "./state.js";
+import type { StateSize } from "../base/limits/limits.ts";
+import type { Command } from "./command.ts";
+import { FEATURES, IN_HOOK_ORDER, stateSizeOf } from "./features.ts";
+import type { State } from "./state.ts";
 
 const ALL_APPEND_HOOKS = appendHooksOf(FEATURES);
 

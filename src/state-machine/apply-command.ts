@@ -3,15 +3,15 @@
  * that no retention rule rejects the write because its topics have reached their size limit.
  */
 
-import type { Identity } from "../base/access/model.js";
-import { AUTHENTICATION_ENDED } from "../base/errors.js";
-import type { CommandActor } from "./access/commands.js";
-import type { Command, Envelope } from "./command.js";
-import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
-import { needsOf, PUBLISH_RULES, rulesOf } from "./features.js";
-import { applyInvalid } from "./schemas/rules/violations.js";
-import type { State } from "./state.js";
-import { checkRetentionBudgets } from "./topics/rules/capacity.js";
+import type { Identity } from "../base/access/model.ts";
+import { AUTHENTICATION_ENDED } from "../base/errors.ts";
+import type { CommandActor } from "./access/commands.ts";
+import type { Command, Envelope } from "./command.ts";
+import { type CommandResult, DISPLACED, type EffectList } from "./effects.ts";
+import { needsOf, PUBLISH_RULES, rulesOf } from "./features.ts";
+import { applyInvalid } from "./schemas/rules/violations.ts";
+import type { State } from "./state.ts";
+import { checkRetentionBudgets } from "./topics/rules/capacity.ts";
 
 /** Applies one command to the state. A rejected command returns a `failed` result and does not throw. */
 export function applyCommand(

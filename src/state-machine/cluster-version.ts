@@ -14,7 +14,7 @@
  *    schemas than the current ones is skipped. An alarm's duration can pass between the own times of readings.
  *    Alarms respect units, and `unavailable` clears none. A new webhook gets the alarms that are raised.
  */
-import { FatalError } from "../base/errors.js";
+import { FatalError } from "../base/errors.ts";
 
 /**
  * The lowest cluster version, which every release supports. A new cluster starts at this version, because it

@@ -4,33 +4,33 @@
  * retry is applied only once. Each feature defines its own commands, and the rest of the node imports them
  * from here.
  */
-import type { AccessCommand, CommandActor } from "./access/commands.js";
-import type { AlarmCommand } from "./alarms/commands.js";
-import type { ConsumerCommand } from "./consumers/commands.js";
-import type { DelayingCommand } from "./delays/commands.js";
-import type { ImportCommand } from "./imports/commands.js";
-import type { PresenceCommand } from "./presence/commands.js";
-import type { ReplyCommand } from "./requests/commands.js";
-import type { RetentionCommand } from "./retention/commands.js";
-import type { ChangeSchemasCommand, Violation } from "./schemas/commands.js";
-import type { SessionCommand } from "./sessions/commands.js";
-import type { ShareCommand } from "./shared-subscriptions/commands.js";
-import type { StreamCommand } from "./stream/commands.js";
-import type { TopicCommand } from "./topics/commands.js";
-import type { TransactionCommand } from "./transactions/commands.js";
+import type { AccessCommand, CommandActor } from "./access/commands.ts";
+import type { AlarmCommand } from "./alarms/commands.ts";
+import type { ConsumerCommand } from "./consumers/commands.ts";
+import type { DelayingCommand } from "./delays/commands.ts";
+import type { ImportCommand } from "./imports/commands.ts";
+import type { PresenceCommand } from "./presence/commands.ts";
+import type { ReplyCommand } from "./requests/commands.ts";
+import type { RetentionCommand } from "./retention/commands.ts";
+import type { ChangeSchemasCommand, Violation } from "./schemas/commands.ts";
+import type { SessionCommand } from "./sessions/commands.ts";
+import type { ShareCommand } from "./shared-subscriptions/commands.ts";
+import type { StreamCommand } from "./stream/commands.ts";
+import type { TopicCommand } from "./topics/commands.ts";
+import type { TransactionCommand } from "./transactions/commands.ts";
 
-export * from "./access/commands.js";
-export * from "./alarms/commands.js";
-export * from "./consumers/commands.js";
-export * from "./delays/commands.js";
-export * from "./imports/commands.js";
-export * from "./presence/commands.js";
-export * from "./requests/commands.js";
-export * from "./retention/commands.js";
-export * from "./sessions/commands.js";
-export * from "./stream/commands.js";
-export * from "./topics/commands.js";
-export * from "./transactions/commands.js";
+export * from "./access/commands.ts";
+export * from "./alarms/commands.ts";
+export * from "./consumers/commands.ts";
+export * from "./delays/commands.ts";
+export * from "./imports/commands.ts";
+export * from "./presence/commands.ts";
+export * from "./requests/commands.ts";
+export * from "./retention/commands.ts";
+export * from "./sessions/commands.ts";
+export * from "./stream/commands.ts";
+export * from "./topics/commands.ts";
+export * from "./transactions/commands.ts";
 
 export type Command = { readonly actor?: CommandActor; readonly violation?: Violation } & (
   | StreamCommand

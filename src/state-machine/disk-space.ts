@@ -1,6 +1,6 @@
 /** Decides which commands a node refuses while its disk is full. */
-import type { Command } from "./command.js";
-import { rulesOf } from "./features.js";
+import type { Command } from "./command.ts";
+import { rulesOf } from "./features.ts";
 
 /**
  * Returns whether a command adds stored data. Commands that delete, close or acknowledge stay allowed on a

@@ -7,9 +7,9 @@
  *
  *     drops   count (reason isCertain after length messages atMs [letter])...
  */
-import type { ByteReader } from "../base/codec/byte-reader.js";
-import type { ByteWriter } from "../base/codec/byte-writer.js";
-import { limits } from "../base/limits/limits.js";
+import type { ByteReader } from "../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../base/codec/byte-writer.ts";
+import { limits } from "../base/limits/limits.ts";
 
 /**
  * Why messages were dropped. The order is part of the stored format.

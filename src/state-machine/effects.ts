@@ -3,9 +3,9 @@
  * out.
  */
 
-import type { ErrorCode } from "../base/errors.js";
-import { hashText } from "./hash.js";
-import type { MessageContent, StoredMessage, TopicRef } from "./message.js";
+import type { ErrorCode } from "../base/errors.ts";
+import { hashText } from "./hash.ts";
+import type { MessageContent, StoredMessage, TopicRef } from "./message.ts";
 
 /** The reply to a request, as the requester receives it. */
 export type Reply = MessageContent;

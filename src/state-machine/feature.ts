@@ -4,17 +4,17 @@
  * docs/contributing/adding-a-command.md for an example.
  */
 
-import type { Identity } from "../base/access/model.js";
-import type { CommandCodec } from "../base/codec/command-codec.js";
-import type { Metrics } from "../base/runtime/metrics.js";
-import type { CommandActor } from "./access/commands.js";
-import type { Command, DelayCommand, Envelope } from "./command.js";
-import type { CommandResult, EffectList } from "./effects.js";
-import type { Reacting } from "./hooks.js";
-import type { Needs } from "./needs.js";
-import type { RecordBatch } from "./records/record-batch.js";
-import type { Meta, StateRecord } from "./records/records.js";
-import type { State } from "./state.js";
+import type { Identity } from "../base/access/model.ts";
+import type { CommandCodec } from "../base/codec/command-codec.ts";
+import type { Metrics } from "../base/runtime/metrics.ts";
+import type { CommandActor } from "./access/commands.ts";
+import type { Command, DelayCommand, Envelope } from "./command.ts";
+import type { CommandResult, EffectList } from "./effects.ts";
+import type { Reacting } from "./hooks.ts";
+import type { Needs } from "./needs.ts";
+import type { RecordBatch } from "./records/record-batch.ts";
+import type { Meta, StateRecord } from "./records/records.ts";
+import type { State } from "./state.ts";
 
 export interface Feature<Commands extends { readonly kind: string }, Queries = object>
   extends Reacting<State> {

@@ -1,30 +1,30 @@
 /** Lists all features of the state machine, and derives lookup tables from that list. */
 
-import type { StateSize } from "../base/limits/limits.js";
-import { ACCESS } from "./access/rules/feature.js";
-import { ALARMS } from "./alarms/rules/feature.js";
-import { OLDEST_SERVING_VERSION } from "./cluster-version.js";
-import type { Command } from "./command.js";
-import { CONSUMERS } from "./consumers/rules/feature.js";
-import { DELAYS } from "./delays/rules/feature.js";
-import type { CommandRules, Feature, StoredName } from "./feature.js";
-import { hookListsOf } from "./hooks.js";
-import { IMPORTS } from "./imports/rules/feature.js";
-import { Needs } from "./needs.js";
-import { PINS } from "./pins/rules/feature.js";
-import { PRESENCE } from "./presence/rules/feature.js";
-import { REQUESTS } from "./requests/rules/feature.js";
-import { RETENTION } from "./retention/rules/feature.js";
-import { SCHEMAS } from "./schemas/rules/feature.js";
-import { checkInvalid } from "./schemas/rules/violations.js";
-import { SESSIONS } from "./sessions/rules/feature.js";
-import { SHARED_SUBSCRIPTIONS } from "./shared-subscriptions/rules/feature.js";
-import type { State } from "./state.js";
-import { STREAM } from "./stream/rules/feature.js";
-import type { PublishCommand } from "./topics/commands.js";
-import { TOPICS } from "./topics/rules/feature.js";
-import { STREAM_KEY } from "./topics/rules/stream-key.js";
-import { TRANSACTIONS } from "./transactions/rules/feature.js";
+import type { StateSize } from "../base/limits/limits.ts";
+import { ACCESS } from "./access/rules/feature.ts";
+import { ALARMS } from "./alarms/rules/feature.ts";
+import { OLDEST_SERVING_VERSION } from "./cluster-version.ts";
+import type { Command } from "./command.ts";
+import { CONSUMERS } from "./consumers/rules/feature.ts";
+import { DELAYS } from "./delays/rules/feature.ts";
+import type { CommandRules, Feature, StoredName } from "./feature.ts";
+import { hookListsOf } from "./hooks.ts";
+import { IMPORTS } from "./imports/rules/feature.ts";
+import { Needs } from "./needs.ts";
+import { PINS } from "./pins/rules/feature.ts";
+import { PRESENCE } from "./presence/rules/feature.ts";
+import { REQUESTS } from "./requests/rules/feature.ts";
+import { RETENTION } from "./retention/rules/feature.ts";
+import { SCHEMAS } from "./schemas/rules/feature.ts";
+import { checkInvalid } from "./schemas/rules/violations.ts";
+import { SESSIONS } from "./sessions/rules/feature.ts";
+import { SHARED_SUBSCRIPTIONS } from "./shared-subscriptions/rules/feature.ts";
+import type { State } from "./state.ts";
+import { STREAM } from "./stream/rules/feature.ts";
+import type { PublishCommand } from "./topics/commands.ts";
+import { TOPICS } from "./topics/rules/feature.ts";
+import { STREAM_KEY } from "./topics/rules/stream-key.ts";
+import { TRANSACTIONS } from "./transactions/rules/feature.ts";
 
 /**
  * All features, in the order in which they are written, loaded and run. The order affects replicated results,

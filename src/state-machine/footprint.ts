@@ -7,9 +7,9 @@
  * test/unit/state-machine/footprint.memory.test.ts compares them with the real heap.
  */
 
-import { FatalError } from "../base/errors.js";
-import { ACTIVE_TOPIC_BYTES, type GivenMemory, memoryFor, type StateSize } from "../base/limits/limits.js";
-import type { Publisher } from "./publisher.js";
+import { FatalError } from "../base/errors.ts";
+import { ACTIVE_TOPIC_BYTES, type GivenMemory, memoryFor, type StateSize } from "../base/limits/limits.ts";
+import type { Publisher } from "./publisher.ts";
 
 export const COSTS = Object.freeze({
   /** Bytes per topic: 328 in the state machine, and the rest in the message store's tables. */

@@ -3,8 +3,8 @@
  * (limits/fair-quota.ts). The totals are derived from the rest of the state, and never affect the result of
  * applying a command.
  */
-import { COSTS } from "./footprint.js";
-import { WrittenBytes } from "./written-bytes.js";
+import { COSTS } from "./footprint.ts";
+import { WrittenBytes } from "./written-bytes.ts";
 
 /**
  * The resource usage of one user. The user "" represents anonymous clients, and data that was stored without

@@ -5,12 +5,12 @@
  * `State` is a type parameter here, because state.ts imports this file.
  */
 
-import type { Identity } from "../base/access/model.js";
-import type { EffectList } from "./effects.js";
-import type { BacklogCursor } from "./holdings.js";
-import type { StoredMessage } from "./message.js";
-import type { PublishCommand } from "./topics/commands.js";
-import type { MutableTopic } from "./topics/topics.js";
+import type { Identity } from "../base/access/model.ts";
+import type { EffectList } from "./effects.ts";
+import type { BacklogCursor } from "./holdings.ts";
+import type { StoredMessage } from "./message.ts";
+import type { PublishCommand } from "./topics/commands.ts";
+import type { MutableTopic } from "./topics/topics.ts";
 
 /**
  * A feature's reaction to messages. All members are required, so that a feature cannot react without saying

@@ -6,10 +6,10 @@
  * after a crash, so Will Delay and Session Expiry Intervals count from that startup.
  */
 
-import { DEADLINES_SINCE } from "./replay-rules.js";
-import { CHANGED_PROGRESS } from "./sessions/session-state.js";
-import type { State } from "./state.js";
-import { retireTag } from "./stream/rules/stream-commands.js";
+import { DEADLINES_SINCE } from "./replay-rules.ts";
+import { CHANGED_PROGRESS } from "./sessions/session-state.ts";
+import type { State } from "./state.ts";
+import { retireTag } from "./stream/rules/stream-commands.ts";
 
 /**
  * The amount added to the revision number of the access rules when a cluster is restored from a backup. It is

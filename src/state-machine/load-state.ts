@@ -1,12 +1,12 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
-import { checkMemory } from "../../common/memory-check.js";
-import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
-import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./cluster-version.js";
-import type { Loader, Loading } from "./feature.js";
-import { FEATURES, HOOKS, stateSizeOf } from "./features.js";
-import { tooLittleMemory } from "./footprint.js";
-import { corruptStateError, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.js";
-import { State } from "./state.js";
+import { checkMemory } from "../../common/memory-check.ts";
+import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.ts";
+import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./cluster-version.ts";
+import type { Loader, Loading } from "./feature.ts";
+import { FEATURES, HOOKS, stateSizeOf } from "./features.ts";
+import { tooLittleMemory } from "./footprint.ts";
+import { corruptStateError, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.ts";
+import { State } from "./state.ts";
 
 /** The number of records loaded at a time to measure the size of a state that is too large for memory. */
 const COUNTED_AT_ONCE = 1_000;

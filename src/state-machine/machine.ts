@@ -4,14 +4,14 @@
  * `takeChanges` returns.
  */
 
-import { invariantError } from "../../common/errors.js";
-import type { GivenMemory, StateSize } from "../base/limits/limits.js";
-import { ActiveFeatures } from "./active-features.js";
-import { applyCommand } from "./apply-command.js";
-import { OLDEST_SERVING_VERSION } from "./cluster-version.js";
-import type { Command, Envelope, PublishCommand } from "./command.js";
-import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
-import type { StoredPart } from "./feature.js";
+import { invariantError } from "../../common/errors.ts";
+import type { GivenMemory, StateSize } from "../base/limits/limits.ts";
+import { ActiveFeatures } from "./active-features.ts";
+import { applyCommand } from "./apply-command.ts";
+import { OLDEST_SERVING_VERSION } from "./cluster-version.ts";
+import type { Command, Envelope, PublishCommand } from "./command.ts";
+import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.ts";
+import type { StoredPart } from "./feature.ts";
 import {
   FEATURES,
   HOOKS,
@@ -20,24 +20,24 @@ import {
   type Queries,
   rulesOf,
   sinceOfCommand,
-} from "./features.js";
-import { RecordSetHash } from "./hash.js";
-import type { Holdings, MemoryParts } from "./holdings.js";
-import { leaveCluster } from "./leave-cluster.js";
-import { loadState } from "./load-state.js";
-import type { Needs } from "./needs.js";
-import { announceClients } from "./presence/rules/presence-commands.js";
-import { RecordBatch, type RecordChange } from "./records/record-batch.js";
-import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
-import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE, PUBLISHERS_SINCE } from "./replay-rules.js";
-import { type MachineOptions, State } from "./state.js";
-import { checkRetentionBudgets } from "./topics/rules/capacity.js";
+} from "./features.ts";
+import { RecordSetHash } from "./hash.ts";
+import type { Holdings, MemoryParts } from "./holdings.ts";
+import { leaveCluster } from "./leave-cluster.ts";
+import { loadState } from "./load-state.ts";
+import type { Needs } from "./needs.ts";
+import { announceClients } from "./presence/rules/presence-commands.ts";
+import { RecordBatch, type RecordChange } from "./records/record-batch.ts";
+import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.ts";
+import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE, PUBLISHERS_SINCE } from "./replay-rules.ts";
+import { type MachineOptions, State } from "./state.ts";
+import { checkRetentionBudgets } from "./topics/rules/capacity.ts";
 
-export type { RecordChange as StateChange } from "./records/record-batch.js";
-export type { StateRecord } from "./records/records.js";
+export type { RecordChange as StateChange } from "./records/record-batch.ts";
+export type { StateRecord } from "./records/records.ts";
 
-export type { MachineOptions } from "./state.js";
-export type { Topic } from "./topics/topics.js";
+export type { MachineOptions } from "./state.ts";
+export type { Topic } from "./topics/topics.ts";
 
 /**
  * Records are hashed in portions of about this many bytes, so that a large state is never encoded at once.

@@ -5,10 +5,10 @@
  *     message   flags [contentType] [expiresAtMs] [properties] payload
  *     content   contentType properties payload
  */
-import type { ByteReader } from "../base/codec/byte-reader.js";
-import type { ByteWriter } from "../base/codec/byte-writer.js";
-import { createMessage, type MessageContent, type OutgoingMessage } from "./message.js";
-import { NO_PROPERTIES } from "./message-properties.js";
+import type { ByteReader } from "../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../base/codec/byte-writer.ts";
+import { createMessage, type MessageContent, type OutgoingMessage } from "./message.ts";
+import { NO_PROPERTIES } from "./message-properties.ts";
 
 /** The flag bits of an encoded message. The two lowest bits hold its QoS. */
 const QOS_MASK = 0x03;

@@ -3,9 +3,9 @@
  * MQTT clients they pass unparsed.
  */
 
-import { JangadaError } from "../base/errors.js";
-import { plainAscii } from "../base/fields/ascii.js";
-import { limits } from "../base/limits/limits.js";
+import { JangadaError } from "../base/errors.ts";
+import { plainAscii } from "../base/fields/ascii.ts";
+import { limits } from "../base/limits/limits.ts";
 
 export const NO_PROPERTIES: Uint8Array = new Uint8Array(0);
 

@@ -5,8 +5,8 @@
  * To add a field, give it a default in `createMessage`. The compiler then points to each stored format. Only
  * the store's decoders write out a `StoredMessage` themselves, because they run for every message read.
  */
-import { NO_PROPERTIES } from "./message-properties.js";
-import { BROKER_PUBLISHER, type Publisher } from "./publisher.js";
+import { NO_PROPERTIES } from "./message-properties.ts";
+import { BROKER_PUBLISHER, type Publisher } from "./publisher.ts";
 
 /** Identifies a topic. `id` is never reused, even after the topic is deleted. */
 export interface TopicRef {

@@ -3,8 +3,8 @@
  * memory, disk space and user quotas before it proposes the command. The state machine checks cluster-wide
  * limits when it applies the command (topics/rules/capacity.ts).
  */
-import type { Failed } from "./effects.js";
-import type { PublishCommand } from "./topics/commands.js";
+import type { Failed } from "./effects.ts";
+import type { PublishCommand } from "./topics/commands.ts";
 
 /** The messages that a command writes to one topic. A missing topic is created if `autoCreate` is set. */
 export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {

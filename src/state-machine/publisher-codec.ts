@@ -8,9 +8,9 @@
  *     3  name             a bridge
  *     4                   the broker
  */
-import type { ByteReader } from "../base/codec/byte-reader.js";
-import type { ByteWriter } from "../base/codec/byte-writer.js";
-import { BROKER_PUBLISHER, bridgePublisher, clientPublisher, type Publisher } from "./publisher.js";
+import type { ByteReader } from "../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../base/codec/byte-writer.ts";
+import { BROKER_PUBLISHER, bridgePublisher, clientPublisher, type Publisher } from "./publisher.ts";
 
 const NONE = 0;
 const CLIENT = 1;

@@ -4,9 +4,9 @@
  *
  *     history   since returnedThrough unconfirmedThrough drops   (drops.ts)
  */
-import type { ByteReader } from "../base/codec/byte-reader.js";
-import type { ByteWriter } from "../base/codec/byte-writer.js";
-import { type Drop, dropAt, NO_DROPS, readDrops, withDrop, writeDrops } from "./drops.js";
+import type { ByteReader } from "../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../base/codec/byte-writer.ts";
+import { type Drop, dropAt, NO_DROPS, readDrops, withDrop, writeDrops } from "./drops.ts";
 
 export type QueueHistoryView = Readonly<
   Pick<QueueHistory, "since" | "unconfirmedThrough" | "returnedThrough" | "drops">

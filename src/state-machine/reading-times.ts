@@ -1,9 +1,9 @@
 /** Extracts the times by which the readings of a topic are ordered. */
-import { parseDeviceTime } from "../../common/device-time.js";
-import type { ReadingTimes } from "../../common/reading-order.js";
-import type { StoredMessage } from "./message.js";
-import { timePropertyIn } from "./message-properties.js";
-import type { Dates } from "./stream/calendar.js";
+import { parseDeviceTime } from "../../common/device-time.ts";
+import type { ReadingTimes } from "../../common/reading-order.ts";
+import type { StoredMessage } from "./message.ts";
+import { timePropertyIn } from "./message-properties.ts";
+import type { Dates } from "./stream/calendar.ts";
 
 /** Returns a message's `jangada-time` and the date on which it was stored. */
 export function readingTimesOf({ properties, timestampMs }: StoredMessage, calendar: Dates): ReadingTimes {

@@ -1,7 +1,7 @@
 /** The message store's interface for erasing the messages of deleted topics, and their copies. */
 
-import type { DeletedNames } from "./erased-dead-letters.js";
-import type { RewritePolicy } from "./retention-store.js";
+import type { DeletedNames } from "./erased-dead-letters.ts";
+import type { RewritePolicy } from "./retention-store.ts";
 
 /**
  * A request to erase the messages of deleted topics from disk, in the files that cover the stream positions

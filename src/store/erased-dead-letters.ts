@@ -1,10 +1,10 @@
 /** Erases the payloads and publishers of dead letters whose original topic was deleted. */
 
-import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
-import { EXPIRY, ORIGIN } from "../state-machine/dead-letters/letter-format.js";
-import type { StoredMessage } from "../state-machine/message.js";
-import { copyMessage } from "../state-machine/message.js";
-import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
+import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.ts";
+import { EXPIRY, ORIGIN } from "../state-machine/dead-letters/letter-format.ts";
+import type { StoredMessage } from "../state-machine/message.ts";
+import { copyMessage } from "../state-machine/message.ts";
+import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.ts";
 
 /** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
 const ERASED = "its topic was deleted, so its payload is erased";

@@ -8,8 +8,8 @@ import { link, mkdtemp, open, rm, statfs } from "node:fs/promises";
 import Module from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../common/node-disk.js";
-import { FatalError } from "../base/errors.js";
+import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../common/node-disk.ts";
+import { FatalError } from "../base/errors.ts";
 
 const run = promisify(execFile);
 

@@ -6,19 +6,19 @@
  */
 
 import { Worker } from "node:worker_threads";
-import type { Pace } from "../../common/disk.js";
-import { asError, FatalError } from "../../common/errors.js";
-import { checkMemory } from "../../common/memory-check.js";
-import { nodeDisk } from "../../common/node-disk.js";
-import { systemScheduler } from "../../common/scheduler.js";
+import type { Pace } from "../../common/disk.ts";
+import { asError, FatalError } from "../../common/errors.ts";
+import { checkMemory } from "../../common/memory-check.ts";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { systemScheduler } from "../../common/scheduler.ts";
 import {
   inlineMaintenanceRunner,
   type MaintenanceResult,
   type MaintenanceRunner,
   type MaintenanceTask,
   type MaintenanceTaskKind,
-} from "./maintenance.js";
-import type { MaintenanceFailure, MaintenanceReport, MaintenanceRequest } from "./maintenance-worker.js";
+} from "./maintenance.ts";
+import type { MaintenanceFailure, MaintenanceReport, MaintenanceRequest } from "./maintenance-worker.ts";
 
 export interface MaintenanceThreadOptions {
   /** The source code that the thread runs: maintenance-worker.ts, bundled into one script. */

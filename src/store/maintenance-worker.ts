@@ -5,15 +5,15 @@
 
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
-import { asError, FatalError } from "../../common/errors.js";
-import { onMemoryCheck } from "../../common/memory-check.js";
-import { nodeDisk } from "../../common/node-disk.js";
-import { systemScheduler } from "../../common/scheduler.js";
-import { systemClock } from "../base/runtime/clock.js";
-import { processBytes } from "../base/runtime/given-memory.js";
-import { guardMemory } from "../base/runtime/memory-guard.js";
-import { tuneThread } from "../base/runtime/tune-thread.js";
-import { inlineMaintenanceRunner, type MaintenanceTask, type MaintenanceTaskKind } from "./maintenance.js";
+import { asError, FatalError } from "../../common/errors.ts";
+import { onMemoryCheck } from "../../common/memory-check.ts";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { systemScheduler } from "../../common/scheduler.ts";
+import { systemClock } from "../base/runtime/clock.ts";
+import { processBytes } from "../base/runtime/given-memory.ts";
+import { guardMemory } from "../base/runtime/memory-guard.ts";
+import { tuneThread } from "../base/runtime/tune-thread.ts";
+import { inlineMaintenanceRunner, type MaintenanceTask, type MaintenanceTaskKind } from "./maintenance.ts";
 
 export type MaintenanceRequest =
   | {

@@ -6,15 +6,15 @@
  * into place.
  */
 
-import type { Pace } from "../../common/disk.js";
-import { decompressRange } from "./messages/reading/compressed-scan.js";
-import { scanBlocks } from "./messages/reading/series-scan.js";
-import { checkStoreFile } from "./messages/recovery/file-check.js";
-import type { StorePorts } from "./messages/segments/segment-catalog.js";
-import { indexSegment } from "./messages/writing/index-file.js";
-import { isIntactMessageSegment } from "./repair/segment-check.js";
-import { copyRun } from "./retention/copy-run.js";
-import { buildSummary } from "./summaries/build.js";
+import type { Pace } from "../../common/disk.ts";
+import { decompressRange } from "./messages/reading/compressed-scan.ts";
+import { scanBlocks } from "./messages/reading/series-scan.ts";
+import { checkStoreFile } from "./messages/recovery/file-check.ts";
+import type { StorePorts } from "./messages/segments/segment-catalog.ts";
+import { indexSegment } from "./messages/writing/index-file.ts";
+import { isIntactMessageSegment } from "./repair/segment-check.ts";
+import { copyRun } from "./retention/copy-run.ts";
+import { buildSummary } from "./summaries/build.ts";
 
 const TASKS = {
   index: indexSegment,

@@ -3,12 +3,12 @@
  * member needs the whole; other code depends on the part that it uses.
  */
 
-import type { ErasableStore } from "./erasable-store.js";
-import type { MessageStore } from "./message-store.js";
-import type { RepairableStore } from "./repairs.js";
-import type { RetentionStore } from "./retention-store.js";
-import type { SeriesStore } from "./series-store.js";
-import type { SnapshotFiles } from "./snapshot-files.js";
+import type { ErasableStore } from "./erasable-store.ts";
+import type { MessageStore } from "./message-store.ts";
+import type { RepairableStore } from "./repairs.ts";
+import type { RetentionStore } from "./retention-store.ts";
+import type { SeriesStore } from "./series-store.ts";
+import type { SnapshotFiles } from "./snapshot-files.ts";
 
 export interface MessageStoreStats {
   /** The bytes on disk of compressed segments and their indexes. */

@@ -3,7 +3,7 @@
  * the Raft log, and are read by cursor. member-store.ts lists what else a member's store can do.
  */
 
-import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.ts";
 
 /**
  * The end of the durable data in the message store. Each checkpoint saves one, and after a restart the store

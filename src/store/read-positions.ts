@@ -1,6 +1,6 @@
 /** Reads the messages at known positions with few reads, instead of one for each. */
-import type { StoredMessage } from "../state-machine/message.js";
-import type { ReadPage, ReadQuery } from "./message-store.js";
+import type { StoredMessage } from "../state-machine/message.ts";
+import type { ReadPage, ReadQuery } from "./message-store.ts";
 
 /** How many messages a page may have for each one that is wanted. Others of the same topics lie between those. */
 const READ_PER_PLACE_MAX = 8;

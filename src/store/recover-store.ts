@@ -1,14 +1,14 @@
 /** Loads the message files at startup: from the cache of the catalog if that is current, and else from every index. */
-import { unlessDamaged } from "../../common/errors.js";
-import type { TopicRef } from "../state-machine/message.js";
-import { countFromCache, type LoadedCache, loadCache, removeCache } from "./catalog-cache/loading.js";
-import type { StoreMark } from "./message-store.js";
-import { TopicTable } from "./messages/memory/topic-table.js";
-import { SegmentRecovery } from "./messages/recovery/recovery.js";
-import { SegmentCatalog } from "./messages/segments/segment-catalog.js";
-import { SuspectSegments } from "./messages/segments/suspects.js";
-import type { Recovered, SegmentStoreOptions } from "./segment-parts.js";
-import { SummaryFiles } from "./summaries/files.js";
+import { unlessDamaged } from "../../common/errors.ts";
+import type { TopicRef } from "../state-machine/message.ts";
+import { countFromCache, type LoadedCache, loadCache, removeCache } from "./catalog-cache/loading.ts";
+import type { StoreMark } from "./message-store.ts";
+import { TopicTable } from "./messages/memory/topic-table.ts";
+import { SegmentRecovery } from "./messages/recovery/recovery.ts";
+import { SegmentCatalog } from "./messages/segments/segment-catalog.ts";
+import { SuspectSegments } from "./messages/segments/suspects.ts";
+import type { Recovered, SegmentStoreOptions } from "./segment-parts.ts";
+import { SummaryFiles } from "./summaries/files.ts";
 
 export interface RecoveryRequest {
   readonly options: Required<SegmentStoreOptions>;

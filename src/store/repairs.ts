@@ -2,8 +2,8 @@
  * The interface for finding damage in the message store's files, and repairing it with messages from other
  * members.
  */
-import type { Pace } from "../../common/disk.js";
-import { JangadaError } from "../base/errors.js";
+import type { Pace } from "../../common/disk.ts";
+import { JangadaError } from "../base/errors.ts";
 
 /**
  * The topic id of damaged messages whose topic no index records. Real ids count up from 1, and have 32 bits

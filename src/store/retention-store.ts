@@ -1,7 +1,7 @@
 /** The message store's interface for retention, which removes old messages and frees their disk space. */
 
-import type { RetentionRule } from "../state-machine/command.js";
-import type { StoreMark } from "./message-store.js";
+import type { RetentionRule } from "../state-machine/command.ts";
+import type { StoreMark } from "./message-store.ts";
 
 /**
  * The kinds of subscriber for which messages are kept beyond retention. Sessions, which here include

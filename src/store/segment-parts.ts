@@ -2,28 +2,28 @@
  * Creates and connects the components of an open segment store. Each `SegmentStore.open` makes a new set.
  */
 
-import type { Disk } from "../../common/disk.js";
-import type { Scheduler } from "../../common/scheduler.js";
-import type { LoadedCache } from "./catalog-cache/loading.js";
-import { CatalogCache } from "./catalog-cache/saving.js";
-import type { MaintenanceRunner } from "./maintenance.js";
-import type { ReadableStore, StoreMark } from "./message-store.js";
-import { ROW_BYTES } from "./messages/format/block.js";
-import { RecentMessages } from "./messages/memory/recent-messages.js";
-import type { TopicTable } from "./messages/memory/topic-table.js";
-import { CompressedScan, decompressRange } from "./messages/reading/compressed-scan.js";
-import { HistorySearch } from "./messages/reading/history-search.js";
-import { SegmentReader } from "./messages/reading/segment-reader.js";
-import type { TrimsFile } from "./messages/recovery/recovery.js";
-import type { SegmentCatalog } from "./messages/segments/segment-catalog.js";
-import { SegmentWriter } from "./messages/writing/segment-writer.js";
-import { SegmentRepairs } from "./repair/segment-repairs.js";
-import type { RepairableStore, Repairs } from "./repairs.js";
-import type { CompressionSizes } from "./retention/compressor.js";
-import { Reclaimer, type ReclaimerParts } from "./retention/reclaimer.js";
-import { SegmentUsage } from "./retention/segment-usage.js";
-import type { SummaryFiles } from "./summaries/files.js";
-import { Summaries, type SummarySizes } from "./summaries/summaries.js";
+import type { Disk } from "../../common/disk.ts";
+import type { Scheduler } from "../../common/scheduler.ts";
+import type { LoadedCache } from "./catalog-cache/loading.ts";
+import { CatalogCache } from "./catalog-cache/saving.ts";
+import type { MaintenanceRunner } from "./maintenance.ts";
+import type { ReadableStore, StoreMark } from "./message-store.ts";
+import { ROW_BYTES } from "./messages/format/block.ts";
+import { RecentMessages } from "./messages/memory/recent-messages.ts";
+import type { TopicTable } from "./messages/memory/topic-table.ts";
+import { CompressedScan, decompressRange } from "./messages/reading/compressed-scan.ts";
+import { HistorySearch } from "./messages/reading/history-search.ts";
+import { SegmentReader } from "./messages/reading/segment-reader.ts";
+import type { TrimsFile } from "./messages/recovery/recovery.ts";
+import type { SegmentCatalog } from "./messages/segments/segment-catalog.ts";
+import { SegmentWriter } from "./messages/writing/segment-writer.ts";
+import { SegmentRepairs } from "./repair/segment-repairs.ts";
+import type { RepairableStore, Repairs } from "./repairs.ts";
+import type { CompressionSizes } from "./retention/compressor.ts";
+import { Reclaimer, type ReclaimerParts } from "./retention/reclaimer.ts";
+import { SegmentUsage } from "./retention/segment-usage.ts";
+import type { SummaryFiles } from "./summaries/files.ts";
+import { Summaries, type SummarySizes } from "./summaries/summaries.ts";
 
 export interface SegmentStoreOptions {
   /**

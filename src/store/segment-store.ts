@@ -8,17 +8,17 @@
  * the old names, so operations begun before the swap must not access any file by name after it.
  */
 
-import { nodeDisk } from "../../common/node-disk.js";
-import { systemScheduler } from "../../common/scheduler.js";
-import { assertInvariant, FatalError } from "../base/errors.js";
-import { limits, memoryBounds } from "../base/limits/limits.js";
-import { DEAD_PREFIX, isCacheable } from "../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../state-machine/message.js";
-import { CACHED_SEGMENTS_MIN } from "./catalog-cache/saving.js";
-import type { Erasure, ErasureStep } from "./erasable-store.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
-import { inlineMaintenanceRunner } from "./maintenance.js";
-import type { MemberStore, MessageStoreStats } from "./member-store.js";
+import { nodeDisk } from "../../common/node-disk.ts";
+import { systemScheduler } from "../../common/scheduler.ts";
+import { assertInvariant, FatalError } from "../base/errors.ts";
+import { limits, memoryBounds } from "../base/limits/limits.ts";
+import { DEAD_PREFIX, isCacheable } from "../base/topic-names/topic-name.ts";
+import type { StoredMessage, TopicRef } from "../state-machine/message.ts";
+import { CACHED_SEGMENTS_MIN } from "./catalog-cache/saving.ts";
+import type { Erasure, ErasureStep } from "./erasable-store.ts";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.ts";
+import { inlineMaintenanceRunner } from "./maintenance.ts";
+import type { MemberStore, MessageStoreStats } from "./member-store.ts";
 import type {
   HistoryStartQuery,
   ReadPage,
@@ -27,20 +27,20 @@ import type {
   StoreMark,
   TopicSelection,
   TopicStats,
-} from "./message-store.js";
-import { BLOCK_HEADER_BYTES } from "./messages/format/block.js";
-import { diskError, parseStoreFileName, storeFileName } from "./messages/format/segment-format.js";
-import { holesFor, holesIn, withGaps } from "./messages/memory/holes.js";
-import { withSkipped } from "./messages/memory/qos0-runs.js";
-import { nextBlocks } from "./messages/reading/series-scan.js";
-import { type CheckedFile, checkStoreFile } from "./messages/recovery/file-check.js";
-import { CURRENT, settleReplacement, stageReplacement } from "./messages/recovery/replacement.js";
-import { diskBytes, OPEN_SEGMENTS_MAX } from "./messages/segments/segment-catalog.js";
-import { TRIMS } from "./messages/segments/suspects.js";
-import { recoverStore } from "./recover-store.js";
-import { type DamageListener, messagesDamaged, type Repairs } from "./repairs.js";
-import { COMPRESSION_SIZES } from "./retention/compressor.js";
-import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.js";
+} from "./message-store.ts";
+import { BLOCK_HEADER_BYTES } from "./messages/format/block.ts";
+import { diskError, parseStoreFileName, storeFileName } from "./messages/format/segment-format.ts";
+import { holesFor, holesIn, withGaps } from "./messages/memory/holes.ts";
+import { withSkipped } from "./messages/memory/qos0-runs.ts";
+import { nextBlocks } from "./messages/reading/series-scan.ts";
+import { type CheckedFile, checkStoreFile } from "./messages/recovery/file-check.ts";
+import { CURRENT, settleReplacement, stageReplacement } from "./messages/recovery/replacement.ts";
+import { diskBytes, OPEN_SEGMENTS_MAX } from "./messages/segments/segment-catalog.ts";
+import { TRIMS } from "./messages/segments/suspects.ts";
+import { recoverStore } from "./recover-store.ts";
+import { type DamageListener, messagesDamaged, type Repairs } from "./repairs.ts";
+import { COMPRESSION_SIZES } from "./retention/compressor.ts";
+import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.ts";
 import type {
   HeldBytes,
   HistoryStats,
@@ -51,18 +51,18 @@ import type {
   RetentionSurvey,
   RewriteOutcome,
   RewritePolicy,
-} from "./retention-store.js";
+} from "./retention-store.ts";
 import {
   assembleParts,
   type SegmentParts,
   type SegmentStoreOptions,
   THREAD_TASK_BYTES_MIN,
-} from "./segment-parts.js";
-import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
-import type { TopicIndex } from "./series/source.js";
-import type { SummaryIndex } from "./series-store.js";
-import type { StoreFile } from "./snapshot-files.js";
-import { SUMMARY_SIZES } from "./summaries/summaries.js";
+} from "./segment-parts.ts";
+import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.ts";
+import type { TopicIndex } from "./series/source.ts";
+import type { SummaryIndex } from "./series-store.ts";
+import type { StoreFile } from "./snapshot-files.ts";
+import { SUMMARY_SIZES } from "./summaries/summaries.ts";
 
 /** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31;

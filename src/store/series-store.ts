@@ -1,8 +1,8 @@
 /** The message store's interface for time series: ways to get readings without fetching each message. */
 
-import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
-import type { TopicIndex } from "./series/source.js";
-import type { SummaryFile } from "./series/summary-format.js";
+import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.ts";
+import type { TopicIndex } from "./series/source.ts";
+import type { SummaryFile } from "./series/summary-format.ts";
 
 export interface SummaryPolicy {
   /**

@@ -1,7 +1,7 @@
 /** The message store's interface for snapshots and backups, which copy its files whole. */
 
-import type { StoreMark } from "./message-store.js";
-import { parseStoreFileName, storeFileName } from "./messages/format/segment-format.js";
+import type { StoreMark } from "./message-store.ts";
+import { parseStoreFileName, storeFileName } from "./messages/format/segment-format.ts";
 
 export interface StoreFile {
   readonly name: string;

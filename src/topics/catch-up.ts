@@ -3,13 +3,13 @@
  * per turn and the concurrent reads are limited, so that a thousand replays do not stall the node.
  */
 
-import type { Clock } from "../base/runtime/clock.js";
-import { FlushTimer } from "./flush-timer.js";
-import { type CatchUpPage, PageReader, type PageSource } from "./page-reader.js";
-import { RecentBatches } from "./recent-batches.js";
-import { SelectionCache } from "./selection-cache.js";
-import type { Flusher, TopicBroker } from "./topic-broker.js";
-import type { PresentTopics } from "./topic-selection.js";
+import type { Clock } from "../base/runtime/clock.ts";
+import { FlushTimer } from "./flush-timer.ts";
+import { type CatchUpPage, PageReader, type PageSource } from "./page-reader.ts";
+import { RecentBatches } from "./recent-batches.ts";
+import { SelectionCache } from "./selection-cache.ts";
+import type { Flusher, TopicBroker } from "./topic-broker.ts";
+import type { PresentTopics } from "./topic-selection.ts";
 
 /** A subscriber that is behind the live stream and has to catch up. */
 export interface LaggingSubscriber {

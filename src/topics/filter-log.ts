@@ -2,11 +2,11 @@
  * Records the changes to a large set of filters, so that each new version of the set need not be a copy. The
  * log only grows, so every earlier version can still be read. A version is the number of edits that it includes.
  */
-import { EMPTY } from "../../common/lists.js";
-import type { FilterFootprint } from "../base/limits/limits.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import { addCount, type Filter, FilterTally, footprintOf, partsOf } from "./filter.js";
+import { EMPTY } from "../../common/lists.ts";
+import type { FilterFootprint } from "../base/limits/limits.ts";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../base/topic-names/topic-trie.ts";
+import { addCount, type Filter, FilterTally, footprintOf, partsOf } from "./filter.ts";
 
 /** The addition, replacement or removal of one filter. */
 export interface FilterEdit {

@@ -6,15 +6,15 @@
  * that deriving it takes the same time however many filters it has.
  */
 
-import { firstIndex } from "../../common/search.js";
-import { type FilterFootprint, limits } from "../base/limits/limits.js";
-import { givenBounds } from "../base/runtime/given-memory.js";
-import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
-import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import { BoundedCaches } from "./bounded-caches.js";
-import { fanoutShares } from "./fanout-memory.js";
-import { deliverAlike, type Filter, FilterTally, footprintOf, optionsKey, partsOf } from "./filter.js";
-import { type FilterEdit, FilterLog, wideParts } from "./filter-log.js";
+import { firstIndex } from "../../common/search.ts";
+import { type FilterFootprint, limits } from "../base/limits/limits.ts";
+import { givenBounds } from "../base/runtime/given-memory.ts";
+import { filterMatches, isWildcard } from "../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../base/topic-names/topic-trie.ts";
+import { BoundedCaches } from "./bounded-caches.ts";
+import { fanoutShares } from "./fanout-memory.ts";
+import { deliverAlike, type Filter, FilterTally, footprintOf, optionsKey, partsOf } from "./filter.ts";
+import { type FilterEdit, FilterLog, wideParts } from "./filter-log.ts";
 
 export type { Filter };
 

@@ -1,7 +1,7 @@
 /** Defines a topic filter with its options, and sums up what a set of them has in common. */
-import { areNarrowedAlike, type Narrowed } from "../base/access/filters.js";
-import type { FilterFootprint } from "../base/limits/limits.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
+import { areNarrowedAlike, type Narrowed } from "../base/access/filters.ts";
+import type { FilterFootprint } from "../base/limits/limits.ts";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
 
 /** A topic filter with its subscription options. Protocols without QoS use 0 and omit the other options. */
 export interface Filter extends Narrowed {

@@ -1,5 +1,5 @@
 /** Decides how long messages are batched before they are written to many subscribers. */
-import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
 
 /** Delays shorter than this run without a timer, because timers have a resolution of one millisecond. */
 const SOON_BELOW_MS = 0.25;

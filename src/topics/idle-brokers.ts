@@ -3,9 +3,9 @@
  * routing trie, so that a client that reconnects does not have each of them removed and added again.
  */
 import { LRUCache } from "lru-cache";
-import { keptBytesOf } from "../base/limits/limits.js";
-import { type FilterSet, LARGE_SET_MIN } from "./filter-set.js";
-import type { TopicBroker } from "./topic-broker.js";
+import { keptBytesOf } from "../base/limits/limits.ts";
+import { type FilterSet, LARGE_SET_MIN } from "./filter-set.ts";
+import type { TopicBroker } from "./topic-broker.ts";
 
 /** Limits the idle brokers that a search of the trie can find in vain. */
 const BROKERS_MAX = 1_000;

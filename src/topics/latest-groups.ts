@@ -5,14 +5,14 @@
  * Subscribers with the same filters and interval form a group, which notes the topics that change and starts
  * their rounds. latest-round.ts reads a round's messages, and latest-subscription.ts delivers them.
  */
-import type { Cancel } from "../base/runtime/clock.js";
-import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import type { StoredMessage } from "../state-machine/message.js";
-import type { FilterSet } from "./filter-set.js";
-import { LatestLists, type ListUser } from "./latest-lists.js";
-import { LatestRound } from "./latest-round.js";
-import { ChangedTopicSearch, type ChangedTopics, type Steps } from "./latest-search.js";
-import type { Fanout } from "./live-subscription.js";
+import type { Cancel } from "../base/runtime/clock.ts";
+import { TopicTrie } from "../base/topic-names/topic-trie.ts";
+import type { StoredMessage } from "../state-machine/message.ts";
+import type { FilterSet } from "./filter-set.ts";
+import { LatestLists, type ListUser } from "./latest-lists.ts";
+import { LatestRound } from "./latest-round.ts";
+import { ChangedTopicSearch, type ChangedTopics, type Steps } from "./latest-search.ts";
+import type { Fanout } from "./live-subscription.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 /**

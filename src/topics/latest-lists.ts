@@ -2,9 +2,9 @@
  * Limits the memory that the position lists of all latest-value rounds use. At the limit, large rounds wait
  * until others have ended. So that slow clients cannot keep them waiting, those clients' rounds are cut short.
  */
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { LatestMessages } from "./latest-messages.js";
-import type { Steps } from "./latest-search.js";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import { LatestMessages } from "./latest-messages.ts";
+import type { Steps } from "./latest-search.ts";
 
 /** How long a slow client may keep its list while other rounds wait. */
 const HOLD_MS = 1_000;

@@ -3,8 +3,8 @@
  * so a thousand live maps of the same cars would otherwise each read all of them from disk.
  */
 import { LRUCache } from "lru-cache";
-import { isCacheable } from "../base/topic-names/topic-name.js";
-import { bodyBytes, copyMessage, type StoredMessage } from "../state-machine/message.js";
+import { isCacheable } from "../base/topic-names/topic-name.ts";
+import { bodyBytes, copyMessage, type StoredMessage } from "../state-machine/message.ts";
 
 /** The memory of a cached message besides its body: its objects, its buffers and its entry in the cache. */
 const OVERHEAD_BYTES = 600;

@@ -5,16 +5,16 @@
  * meanwhile. Skipping those would starve a busy topic, whose newest message is always last in line. The round
  * keeps only positions, and reads the messages a page at a time.
  */
-import { lowerBound } from "../../common/search.js";
-import { assertInvariant } from "../base/errors.js";
-import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
-import type { ReadPage, ReadQuery } from "../store/message-store.js";
-import type { FilterSet } from "./filter-set.js";
-import type { LatestLists } from "./latest-lists.js";
-import { type ChangedTopics, type Steps, TOPICS_PER_STEP } from "./latest-search.js";
-import type { CatchUpPage, PageSource } from "./page-reader.js";
-import { BatchCache } from "./recent-batches.js";
-import { DeliveryBatch } from "./subscriber.js";
+import { lowerBound } from "../../common/search.ts";
+import { assertInvariant } from "../base/errors.ts";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.ts";
+import type { ReadPage, ReadQuery } from "../store/message-store.ts";
+import type { FilterSet } from "./filter-set.ts";
+import type { LatestLists } from "./latest-lists.ts";
+import { type ChangedTopics, type Steps, TOPICS_PER_STEP } from "./latest-search.ts";
+import type { CatchUpPage, PageSource } from "./page-reader.ts";
+import { BatchCache } from "./recent-batches.ts";
+import { DeliveryBatch } from "./subscriber.ts";
 
 /** Messages that are at most this many positions apart are fetched with one read of the store. */
 const READ_DISTANCE_MAX = 8;

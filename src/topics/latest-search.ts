@@ -2,9 +2,9 @@
  * Finds the topics of a latest-value round in the state machine, which knows the position of each topic's
  * newest message. A search of many topics runs in steps, between which the node does other work.
  */
-import type { StoredMessage } from "../state-machine/message.js";
-import type { FilterSet } from "./filter-set.js";
-import { type PresentTopics, selectTopics } from "./topic-selection.js";
+import type { StoredMessage } from "../state-machine/message.ts";
+import type { FilterSet } from "./filter-set.ts";
+import { type PresentTopics, selectTopics } from "./topic-selection.ts";
 
 /** The number of topics that one step handles, which takes about a millisecond. */
 export const TOPICS_PER_STEP = 4_096;

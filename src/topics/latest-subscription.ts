@@ -5,13 +5,13 @@
  * The subscriber has every topic whose newest message is at or before its cursor, even in the middle of a
  * round. It can therefore resume from any delivered position, on any node.
  */
-import { extraBytesOf } from "../base/limits/limits.js";
-import type { LaggingSubscriber } from "./catch-up.js";
-import type { FilterSet } from "./filter-set.js";
-import type { LatestGroup, LatestGroups, LatestMember } from "./latest-groups.js";
-import type { LatestRound } from "./latest-round.js";
-import type { CatchUpPage } from "./page-reader.js";
-import type { FilterChange, FilterTimeline, SubscriberSink, Subscription } from "./subscriber.js";
+import { extraBytesOf } from "../base/limits/limits.ts";
+import type { LaggingSubscriber } from "./catch-up.ts";
+import type { FilterSet } from "./filter-set.ts";
+import type { LatestGroup, LatestGroups, LatestMember } from "./latest-groups.ts";
+import type { LatestRound } from "./latest-round.ts";
+import type { CatchUpPage } from "./page-reader.ts";
+import type { FilterChange, FilterTimeline, SubscriberSink, Subscription } from "./subscriber.ts";
 
 /** How often a sink is asked whether the previous round has reached its client. */
 const DRAIN_POLL_MS = 100;

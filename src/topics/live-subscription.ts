@@ -6,20 +6,20 @@
  * caught up. A slow subscriber therefore needs only a cursor, not a queue of its own.
  */
 
-import { append, dropFirst, EMPTY } from "../../common/lists.js";
-import { extraBytesOf } from "../base/limits/limits.js";
-import type { LaggingSubscriber, SubscriberCatchUp } from "./catch-up.js";
-import type { FilterSet } from "./filter-set.js";
-import type { CatchUpPage, PageReader, PageWaiter } from "./page-reader.js";
-import type { Slices } from "./slices.js";
+import { append, dropFirst, EMPTY } from "../../common/lists.ts";
+import { extraBytesOf } from "../base/limits/limits.ts";
+import type { LaggingSubscriber, SubscriberCatchUp } from "./catch-up.ts";
+import type { FilterSet } from "./filter-set.ts";
+import type { CatchUpPage, PageReader, PageWaiter } from "./page-reader.ts";
+import type { Slices } from "./slices.ts";
 import type {
   DeliveryBatch,
   FilterChange,
   FilterTimeline,
   SubscriberSink,
   Subscription,
-} from "./subscriber.js";
-import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.js";
+} from "./subscriber.ts";
+import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.ts";
 
 /**
  * The maximum number of batches delivered to one catching-up subscriber before the next subscriber is served.

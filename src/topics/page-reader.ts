@@ -3,13 +3,13 @@
  * topic filters share one reader.
  */
 
-import { assertInvariant } from "../base/errors.js";
-import type { PageStore, ReadPage, ReadQuery } from "../store/message-store.js";
-import { FilterSet, LARGE_SET_MIN } from "./filter-set.js";
-import type { BatchCache, RecentBatches } from "./recent-batches.js";
-import type { SelectionCache } from "./selection-cache.js";
-import { DeliveryBatch } from "./subscriber.js";
-import { type PresentTopics, topicMatcher } from "./topic-selection.js";
+import { assertInvariant } from "../base/errors.ts";
+import type { PageStore, ReadPage, ReadQuery } from "../store/message-store.ts";
+import { FilterSet, LARGE_SET_MIN } from "./filter-set.ts";
+import type { BatchCache, RecentBatches } from "./recent-batches.ts";
+import type { SelectionCache } from "./selection-cache.ts";
+import { DeliveryBatch } from "./subscriber.ts";
+import { type PresentTopics, topicMatcher } from "./topic-selection.ts";
 
 /**
  * What all `PageReader` objects of a node share: the message store, the existing topics, and the limits on

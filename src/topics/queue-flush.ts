@@ -2,10 +2,10 @@
  * Delivers the messages that were taken from a `TopicBroker`'s queue to its live subscribers. It serves one
  * subscriber at a time, so that the caller can pause and yield to the event loop.
  */
-import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
-import type { FilterSet } from "./filter-set.js";
-import type { BatchCache, RecentBatches } from "./recent-batches.js";
-import { DeliveryBatch } from "./subscriber.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.ts";
+import type { FilterSet } from "./filter-set.ts";
+import type { BatchCache, RecentBatches } from "./recent-batches.ts";
+import { DeliveryBatch } from "./subscriber.ts";
 
 interface Reader {
   take(batch: DeliveryBatch): void;

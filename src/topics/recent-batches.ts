@@ -3,9 +3,9 @@
  * encoding.
  */
 
-import { isCacheable } from "../base/topic-names/topic-name.js";
-import { bodyBytes } from "../state-machine/message.js";
-import type { DeliveryBatch } from "./subscriber.js";
+import { isCacheable } from "../base/topic-names/topic-name.ts";
+import { bodyBytes } from "../state-machine/message.ts";
+import type { DeliveryBatch } from "./subscriber.ts";
 
 /** The array that every empty `BatchCache` shares, which saves an allocation each. */
 const NONE: CachedBatch[] = [];

@@ -6,26 +6,26 @@
  * protocol server and advances the subscriber's cursor. Subscribers that want only the latest values are
  * served by latest-groups.ts instead. Nothing in this folder is durable.
  */
-import { limits, memoryBounds } from "../base/limits/limits.js";
-import type { Clock } from "../base/runtime/clock.js";
-import type { DurationHistogram } from "../base/runtime/metrics.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import type { Effect } from "../state-machine/effects.js";
-import type { StoredMessage, TopicRef } from "../state-machine/message.js";
-import type { PageStore, TopicSelection } from "../store/message-store.js";
-import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
-import { REFERENCE_BYTES } from "./fanout-memory.js";
-import { partsOf } from "./filter.js";
-import { type FilterSet, LARGE_SET_MIN } from "./filter-set.js";
-import { IdleBrokers } from "./idle-brokers.js";
-import { LatestGroups } from "./latest-groups.js";
-import { LatestSubscription } from "./latest-subscription.js";
-import { type Fanout, LiveSubscription } from "./live-subscription.js";
-import { Slices } from "./slices.js";
-import type { SubscribeRequest, Subscription } from "./subscriber.js";
-import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
-import { PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.js";
+import { limits, memoryBounds } from "../base/limits/limits.ts";
+import type { Clock } from "../base/runtime/clock.ts";
+import type { DurationHistogram } from "../base/runtime/metrics.ts";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../base/topic-names/topic-trie.ts";
+import type { Effect } from "../state-machine/effects.ts";
+import type { StoredMessage, TopicRef } from "../state-machine/message.ts";
+import type { PageStore, TopicSelection } from "../store/message-store.ts";
+import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.ts";
+import { REFERENCE_BYTES } from "./fanout-memory.ts";
+import { partsOf } from "./filter.ts";
+import { type FilterSet, LARGE_SET_MIN } from "./filter-set.ts";
+import { IdleBrokers } from "./idle-brokers.ts";
+import { LatestGroups } from "./latest-groups.ts";
+import { LatestSubscription } from "./latest-subscription.ts";
+import { type Fanout, LiveSubscription } from "./live-subscription.ts";
+import { Slices } from "./slices.ts";
+import type { SubscribeRequest, Subscription } from "./subscriber.ts";
+import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.ts";
+import { PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.ts";
 
 /**
  * The limits on delivering messages to subscribers, such as the batching delay and the page size for those

@@ -1,9 +1,9 @@
 /** Remembers which topics a set of filters matches, for as long as the set is in use or kept for a session. */
-import type { TopicSelection } from "../store/message-store.js";
-import { BoundedCaches } from "./bounded-caches.js";
-import { REFERENCE_BYTES } from "./fanout-memory.js";
-import { type FilterSet, LARGE_SET_MIN } from "./filter-set.js";
-import { LOOKS_MAX, type PresentTopics, selectTopics } from "./topic-selection.js";
+import type { TopicSelection } from "../store/message-store.ts";
+import { BoundedCaches } from "./bounded-caches.ts";
+import { REFERENCE_BYTES } from "./fanout-memory.ts";
+import { type FilterSet, LARGE_SET_MIN } from "./filter-set.ts";
+import { LOOKS_MAX, type PresentTopics, selectTopics } from "./topic-selection.ts";
 
 interface CachedSelection {
   readonly topics: TopicSelection;

@@ -3,7 +3,7 @@
  * same point within a batch thus get the same object, which is encoded only once. The cache is cleared
  * whenever delivery returns to the event loop.
  */
-import type { DeliveryBatch } from "./subscriber.js";
+import type { DeliveryBatch } from "./subscriber.ts";
 
 export class Slices {
   readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();

@@ -5,8 +5,8 @@
  * protocol server provides a `SubscriberSink`, which writes batches of messages to the client. When the
  * connection is full, delivery pauses until the server calls `Subscription.resume`.
  */
-import type { StoredMessage } from "../state-machine/message.js";
-import type { FilterSet } from "./filter-set.js";
+import type { StoredMessage } from "../state-machine/message.ts";
+import type { FilterSet } from "./filter-set.ts";
 
 /**
  * Encodes a batch in one wire format. Use a single object per format, because it is the key under which

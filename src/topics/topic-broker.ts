@@ -9,19 +9,19 @@
  * writes.
  */
 
-import { beginPiece, notePiece } from "../../common/job-notes.js";
-import { append, EMPTY } from "../../common/lists.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { DurationHistogram } from "../base/runtime/metrics.js";
-import { SmallSet } from "../base/topic-names/small-set.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.js";
-import { type FanoutShares, fanoutShares, REFERENCE_BYTES } from "./fanout-memory.js";
-import type { FilterSet } from "./filter-set.js";
-import { FlushTimer } from "./flush-timer.js";
-import type { PageReader } from "./page-reader.js";
-import { type FlushedBroker, QueueFlush } from "./queue-flush.js";
-import { BatchCache, RecentBatches } from "./recent-batches.js";
-import type { DeliveryBatch } from "./subscriber.js";
+import { beginPiece, notePiece } from "../../common/job-notes.ts";
+import { append, EMPTY } from "../../common/lists.ts";
+import type { Cancel, Clock } from "../base/runtime/clock.ts";
+import type { DurationHistogram } from "../base/runtime/metrics.ts";
+import { SmallSet } from "../base/topic-names/small-set.ts";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.ts";
+import { type FanoutShares, fanoutShares, REFERENCE_BYTES } from "./fanout-memory.ts";
+import type { FilterSet } from "./filter-set.ts";
+import { FlushTimer } from "./flush-timer.ts";
+import type { PageReader } from "./page-reader.ts";
+import { type FlushedBroker, QueueFlush } from "./queue-flush.ts";
+import { BatchCache, RecentBatches } from "./recent-batches.ts";
+import type { DeliveryBatch } from "./subscriber.ts";
 
 /**
  * With at most this many subscribers, a message is delivered immediately. With more, it pays to batch

@@ -3,8 +3,8 @@
  * adjacent, and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since
  * the strings are shared.
  */
-import { compareStrings, SortedSet } from "../../common/sorted-set.js";
-import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
+import { compareStrings, SortedSet } from "../../common/sorted-set.ts";
+import { filterMatches, isWildcard } from "../base/topic-names/topic-name.ts";
 
 /**
  * The character that follows `/` in sort order. Appended to a prefix, it gives the first string after all

@@ -1,12 +1,12 @@
 /** Resolves a filter set to the existing topics that it matches, for reads of the store. */
 
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../state-machine/message.js";
-import { hasLevelAfterWildcard } from "../state-machine/topics/level-index.js";
-import type { TopicSelection } from "../store/message-store.js";
-import type { FilterSet } from "./filter-set.js";
-import type { CachedBatch } from "./recent-batches.js";
-import { TopicOrder } from "./topic-order.js";
+import { isWildcard } from "../base/topic-names/topic-name.ts";
+import type { StoredMessage, TopicRef } from "../state-machine/message.ts";
+import { hasLevelAfterWildcard } from "../state-machine/topics/level-index.ts";
+import type { TopicSelection } from "../store/message-store.ts";
+import type { FilterSet } from "./filter-set.ts";
+import type { CachedBatch } from "./recent-batches.ts";
+import { TopicOrder } from "./topic-order.ts";
 
 /** Read access to the topics in the state machine. */
 export interface TopicDirectory {

@@ -1,11 +1,11 @@
 /** A `fetch` that carries requests to the fake node, with the program's faults and a browser's `keepalive` rules. */
-import type { Fetch, FetchResponse } from "../../clients/js/src/credentials/credentials.js";
-import { FakeNode, type Reply, refusal } from "./fake-node.js";
-import type { FakeRuntime } from "./fake-runtime.js";
-import { type FakeTokens, NEXT_USER, USERS } from "./fake-tokens.js";
-import { type Attempt, type History, NEVER, type Token } from "./history.js";
-import type { NetworkFault } from "./program.js";
-import { callIdOf, parseRequest, type WriteRequest } from "./wire.js";
+import type { Fetch, FetchResponse } from "../../clients/js/src/credentials/credentials.ts";
+import { FakeNode, type Reply, refusal } from "./fake-node.ts";
+import type { FakeRuntime } from "./fake-runtime.ts";
+import { type FakeTokens, NEXT_USER, USERS } from "./fake-tokens.ts";
+import { type Attempt, type History, NEVER, type Token } from "./history.ts";
+import type { NetworkFault } from "./program.ts";
+import { callIdOf, parseRequest, type WriteRequest } from "./wire.ts";
 
 export const KEEPALIVE_BYTES_MAX = 64 * 1_024;
 const BAD_GATEWAY: Reply = { status: 502, body: "Bad Gateway" };

@@ -1,7 +1,7 @@
 /** A node that stores writes as `src/protocols/http/publish` does, with idempotency keys for each user and topic. */
-import { type Attempt, type History, NEVER, type Stored, type Token } from "./history.js";
-import { ROOM } from "./program.js";
-import { type Command, callIdOf, type WriteRequest } from "./wire.js";
+import { type Attempt, type History, NEVER, type Stored, type Token } from "./history.ts";
+import { ROOM } from "./program.ts";
+import { type Command, callIdOf, type WriteRequest } from "./wire.ts";
 
 /** The prefix of the idempotency keys that have already stored another body. */
 export const USED_KEY = "used-";

@@ -1,8 +1,8 @@
 /** A fake clock, and the globals that the client sees in Node or in a page. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setImmediate as microtasksDone } from "node:timers/promises";
-import { seededRandom } from "../../load/lib/support.js";
-import type { Call, History } from "./history.js";
+import { seededRandom } from "../../load/lib/support.ts";
+import type { Call, History } from "./history.ts";
 
 export const PAGE_ORIGIN = "https://page.test";
 /** No program needs this many events, unless the client is in a loop. */

@@ -1,7 +1,7 @@
 /** The application's users, and the function that gives the client their tokens. */
-import type { FakeRuntime } from "./fake-runtime.js";
-import { type Call, type History, NEVER, type Token, type TokenCall } from "./history.js";
-import type { TokenFault } from "./program.js";
+import type { FakeRuntime } from "./fake-runtime.ts";
+import { type Call, type History, NEVER, type Token, type TokenCall } from "./history.ts";
+import type { TokenFault } from "./program.ts";
 
 /** The user that each caller starts with. */
 export const USERS: readonly string[] = ["ana", "bia", "caio"];

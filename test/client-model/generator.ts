@@ -2,7 +2,7 @@
  * Generates a program from a seed. Each program turns on only a few features, because a program with all of
  * them would nearly always meet one of the rules' exceptions.
  */
-import { seededRandom } from "../../load/lib/support.js";
+import { seededRandom } from "../../load/lib/support.ts";
 import {
   type CallStep,
   type NetworkFault,
@@ -10,7 +10,7 @@ import {
   ROOM,
   type Step,
   type TokenFault,
-} from "./program.js";
+} from "./program.ts";
 
 const NETWORK_FAULTS: readonly NetworkFault["kind"][] = [
   "refused",

@@ -1,5 +1,5 @@
 /** What happened while a program ran. The fakes write it, and the checks read it. */
-import type { CallStep, NetworkFault, Program } from "./program.js";
+import type { CallStep, NetworkFault, Program } from "./program.ts";
 
 /** The time of something that did not happen. */
 export const NEVER = Number.POSITIVE_INFINITY;

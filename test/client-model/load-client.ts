@@ -4,8 +4,8 @@
  */
 import { join } from "node:path";
 import { build, type Plugin, stop } from "esbuild";
-import type { Jangada } from "../../clients/js/src/index.js";
-import { repositoryRoot } from "../../load/lib/paths.js";
+import type { Jangada } from "../../clients/js/src/index.ts";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 const GLOBALS =
   "globalThis, fetch, setTimeout, clearTimeout, setInterval, clearInterval, performance, Date, Math, crypto, console, BroadcastChannel";

@@ -1,10 +1,10 @@
 /** The command line of the client's model test. It exits with 1 if a program breaks a rule. */
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { numberOf, runCommand } from "../support/command-line.js";
-import { generate } from "./generator.js";
-import { type ClientFactory, loadClient } from "./load-client.js";
-import { violationsOf } from "./model.js";
+import { numberOf, runCommand } from "../support/command-line.ts";
+import { generate } from "./generator.ts";
+import { type ClientFactory, loadClient } from "./load-client.ts";
+import { violationsOf } from "./model.ts";
 
 const HELP = "npm run client-model -- [--seed FIRST] [--count N] [--checkout DIR] [--trace]\n";
 const EXAMPLES = 5;

@@ -1,12 +1,12 @@
 /** The model test of the JavaScript client's write queue: it generates a program, runs it, and checks the rules. */
-import { checkAuthor } from "./checks/author.js";
-import { checkIndependence } from "./checks/independence.js";
-import { checkLeaving } from "./checks/leaving.js";
-import { checkOnce } from "./checks/once.js";
-import { checkOrder } from "./checks/order.js";
-import { generate } from "./generator.js";
-import type { ClientFactory } from "./load-client.js";
-import { runProgram } from "./runner.js";
+import { checkAuthor } from "./checks/author.ts";
+import { checkIndependence } from "./checks/independence.ts";
+import { checkLeaving } from "./checks/leaving.ts";
+import { checkOnce } from "./checks/once.ts";
+import { checkOrder } from "./checks/order.ts";
+import { generate } from "./generator.ts";
+import type { ClientFactory } from "./load-client.ts";
+import { runProgram } from "./runner.ts";
 
 /** Returns the first violation of each rule that the seed's program breaks. */
 export async function violationsOf(

@@ -1,14 +1,14 @@
 /** Runs a program on the real client, through its public API only, and records what happens. */
 import { setImmediate as microtasksDone } from "node:timers/promises";
-import type { Jangada } from "../../clients/js/src/index.js";
-import { FakeNetwork } from "./fake-network.js";
-import { USED_KEY } from "./fake-node.js";
-import { FakeRuntime, PAGE_ORIGIN } from "./fake-runtime.js";
-import { FakeTokens } from "./fake-tokens.js";
-import { type Call, type Failure, History, NEVER, placesOf } from "./history.js";
-import type { ClientFactory } from "./load-client.js";
-import type { CallStep, Program, Step } from "./program.js";
-import { payloadOf } from "./wire.js";
+import type { Jangada } from "../../clients/js/src/index.ts";
+import { FakeNetwork } from "./fake-network.ts";
+import { USED_KEY } from "./fake-node.ts";
+import { FakeRuntime, PAGE_ORIGIN } from "./fake-runtime.ts";
+import { FakeTokens } from "./fake-tokens.ts";
+import { type Call, type Failure, History, NEVER, placesOf } from "./history.ts";
+import type { ClientFactory } from "./load-client.ts";
+import type { CallStep, Program, Step } from "./program.ts";
+import { payloadOf } from "./wire.ts";
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 

@@ -6,10 +6,10 @@ import { type ChildProcess, fork } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Finding, FuzzFigures } from "./fuzzer.js";
-import { Slate } from "./slate.js";
-import type { TargetPlace } from "./target.js";
-import type { Errand, Order, Report } from "./worker.js";
+import type { Finding, FuzzFigures } from "./fuzzer.ts";
+import { Slate } from "./slate.ts";
+import type { TargetPlace } from "./target.ts";
+import type { Errand, Order, Report } from "./worker.ts";
 
 export interface CampaignOptions {
   readonly place: TargetPlace;

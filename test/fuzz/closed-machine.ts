@@ -4,11 +4,11 @@ import {
   ANONYMOUS_IDENTITY,
   type Identity,
   NO_LIMITS,
-} from "../../src/base/access/model.js";
-import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.js";
-import type { Command } from "../../src/state-machine/command.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { must } from "./target.js";
+} from "../../src/base/access/model.ts";
+import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../src/state-machine/command.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { must } from "./target.ts";
 
 export const ACCESS_WORDS: readonly string[] = [
   "ann",

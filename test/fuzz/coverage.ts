@@ -3,7 +3,7 @@
  * several counters, which show how closely its two values matched. Each instrumented module takes a slice of one shared
  * array when it is loaded.
  */
-import { GLOBAL } from "./instrument.js";
+import { GLOBAL } from "./instrument.ts";
 
 const FEATURES_MAX = 1 << 18;
 /** The number of counters for each comparison. The counter that is hit shows how many bytes or characters matched. */

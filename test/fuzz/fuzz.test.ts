@@ -5,11 +5,11 @@
 
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { sample } from "../support/effort.js";
-import { readCorpus } from "./corpus.js";
-import { type Finding, Fuzzer } from "./fuzzer.js";
-import type { Target } from "./target.js";
-import { TARGETS } from "./targets.js";
+import { sample } from "../support/effort.ts";
+import { readCorpus } from "./corpus.ts";
+import { type Finding, Fuzzer } from "./fuzzer.ts";
+import type { Target } from "./target.ts";
+import { TARGETS } from "./targets.ts";
 
 /** The number of mutated inputs per target. Server targets get fewer, because their inputs are a hundred times slower. */
 const CODEC_INPUTS = sample(500, 2_000);

@@ -2,12 +2,12 @@
  * The fuzzing loop: pick an input from the corpus, mutate it, and run it. An input that adds coverage joins the corpus. A failure
  * is shrunk, and reported once as a finding. Without coverage, the loop only mutates the inputs that it was given.
  */
-import type { Random } from "../../src/base/runtime/random.js";
-import { seededRandom } from "../support/seeded-random.js";
-import { minimised, type Reached } from "./corpus.js";
-import type { Coverage } from "./coverage.js";
-import { Mutator, type Words } from "./mutator.js";
-import { allocationMax, Broken, type Target } from "./target.js";
+import type { Random } from "../../src/base/runtime/random.ts";
+import { seededRandom } from "../support/seeded-random.ts";
+import { minimised, type Reached } from "./corpus.ts";
+import type { Coverage } from "./coverage.ts";
+import { Mutator, type Words } from "./mutator.ts";
+import { allocationMax, Broken, type Target } from "./target.ts";
 
 export interface Finding {
   readonly input: Buffer;

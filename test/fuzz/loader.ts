@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import type { InitializeHook, LoadHook } from "node:module";
 import { fileURLToPath } from "node:url";
-import { instrument } from "./instrument.js";
+import { instrument } from "./instrument.ts";
 
 let root = "";
 let covers: readonly string[] = [];

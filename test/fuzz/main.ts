@@ -2,12 +2,12 @@
  * The fuzzer's command line: `npm run fuzz -- [--target NAME] [--inputs N] [--seed S]`. `--save` writes the minimized corpus and
  * the inputs that caused findings. `--modules` shows the coverage per module. Exits with 1 if there is a finding.
  */
-import { runCommand } from "../support/command-line.js";
-import { type CampaignResult, runCampaign } from "./campaign.js";
-import { appendFound, readCorpus, writeCorpus } from "./corpus.js";
-import { type Request, requestOf } from "./request.js";
-import type { TargetPlace } from "./target.js";
-import { TARGETS } from "./targets.js";
+import { runCommand } from "../support/command-line.ts";
+import { type CampaignResult, runCampaign } from "./campaign.ts";
+import { appendFound, readCorpus, writeCorpus } from "./corpus.ts";
+import { type Request, requestOf } from "./request.ts";
+import type { TargetPlace } from "./target.ts";
+import { TARGETS } from "./targets.ts";
 
 const HELP = `npm run fuzz -- [--target NAME]... [--inputs N] [--seconds N] [--seed S] [--save] [--modules]
 targets: ${TARGETS.map(({ name }) => name).join(", ")}

@@ -1,5 +1,5 @@
 /** Mutates inputs with seeded randomness: flips bits, changes bytes, and inserts boundary numbers, copied bytes and known words. */
-import type { Random } from "../../src/base/runtime/random.js";
+import type { Random } from "../../src/base/runtime/random.ts";
 
 const INTERESTING_BYTES = [0, 1, 2, 4, 8, 16, 32, 63, 64, 100, 127, 128, 192, 254, 255];
 const INTERESTING_NUMBERS = [

@@ -3,14 +3,14 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { sample } from "../support/effort.js";
-import { PATIENCE_MS } from "../support/until.js";
-import type { CampaignResult, runCampaign } from "./campaign.js";
-import { repositoryRoot } from "./corpus.js";
-import { Coverage } from "./coverage.js";
-import { type Finding, Fuzzer } from "./fuzzer.js";
-import { instrument } from "./instrument.js";
-import type { Target } from "./target.js";
+import { sample } from "../support/effort.ts";
+import { PATIENCE_MS } from "../support/until.ts";
+import type { CampaignResult, runCampaign } from "./campaign.ts";
+import { repositoryRoot } from "./corpus.ts";
+import { Coverage } from "./coverage.ts";
+import { type Finding, Fuzzer } from "./fuzzer.ts";
+import { instrument } from "./instrument.ts";
+import type { Target } from "./target.ts";
 
 /** A bug that needs five specific bytes, each behind its own branch. A random input hits it once in 2^40 tries. */
 const NESTED = `

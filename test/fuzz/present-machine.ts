@@ -1,9 +1,9 @@
 /** Seed inputs for the fuzzer: a state machine that tracks which clients and users are online, and commands that change it. */
 
-import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.js";
-import type { Command } from "../../src/state-machine/command.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { must } from "./target.js";
+import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../src/state-machine/command.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { must } from "./target.ts";
 
 export const PRESENCE_WORDS: readonly string[] = [
   "online/ann",

@@ -1,8 +1,8 @@
 /** Parses the fuzzer's command-line options. */
 import { parseArgs } from "node:util";
-import { numberOf } from "../support/command-line.js";
-import type { TargetPlace } from "./target.js";
-import { TARGETS } from "./targets.js";
+import { numberOf } from "../support/command-line.ts";
+import type { TargetPlace } from "./target.ts";
+import { TARGETS } from "./targets.ts";
 
 /** The default number of inputs. Each decoder should survive this many before a release. */
 const INPUTS = 2_000_000;

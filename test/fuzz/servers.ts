@@ -4,16 +4,16 @@
  */
 import type { Server } from "node:http";
 import { Duplex } from "node:stream";
-import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
-import { HttpListener } from "../../src/protocols/http/server/listener.js";
-import type { HttpServerOptions } from "../../src/protocols/http/server/server.js";
-import type { MqttServer } from "../../src/protocols/mqtt/server.js";
-import { NO_PROPERTIES } from "../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../src/state-machine/message.js";
-import { createSimEdge } from "../sim/nodes/sim-edge.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-host.js";
-import { seededRandom } from "../support/seeded-random.js";
-import { must } from "./target.js";
+import { type Clock, systemClock } from "../../src/base/runtime/clock.ts";
+import { HttpListener } from "../../src/protocols/http/server/listener.ts";
+import type { HttpServerOptions } from "../../src/protocols/http/server/server.ts";
+import type { MqttServer } from "../../src/protocols/mqtt/server.ts";
+import { NO_PROPERTIES } from "../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../src/state-machine/message.ts";
+import { createSimEdge } from "../sim/nodes/sim-edge.ts";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-host.ts";
+import { seededRandom } from "../support/seeded-random.ts";
+import { must } from "./target.ts";
 
 /** The number of inputs after which a node is replaced, so that accumulated sessions and topics do not slow later inputs. */
 const INPUTS_PER_NODE = { mqtt: 100, http: 500 } as const;

@@ -1,5 +1,5 @@
 /** The list of fuzz targets. It imports none of them, because their decoders must be instrumented when they are loaded. */
-import type { TargetPlace } from "./target.js";
+import type { TargetPlace } from "./target.ts";
 
 export const TARGETS: readonly TargetPlace[] = [
   {

@@ -4,11 +4,11 @@
  */
 import { register } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
-import { repositoryRoot } from "./corpus.js";
-import { Coverage } from "./coverage.js";
-import { Fuzzer, type FuzzFigures } from "./fuzzer.js";
-import { Slate } from "./slate.js";
-import type { Target } from "./target.js";
+import { repositoryRoot } from "./corpus.ts";
+import { Coverage } from "./coverage.ts";
+import { Fuzzer, type FuzzFigures } from "./fuzzer.ts";
+import { Slate } from "./slate.ts";
+import type { Target } from "./target.ts";
 
 /** The process's options. */
 export interface Order {

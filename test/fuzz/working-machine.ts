@@ -1,6 +1,6 @@
 /** Seed inputs for the fuzzer: a state machine with consumers, jobs and delayed publishes, and commands that change it. */
 
-import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.ts";
 import {
   ACK_OUTCOMES,
   type Command,
@@ -9,9 +9,9 @@ import {
   NO_PROPERTIES,
   type PublishCommand,
   type PutConsumerCommand,
-} from "../../src/state-machine/command.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { must } from "./target.js";
+} from "../../src/state-machine/command.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { must } from "./target.ts";
 
 export const WORK_WORDS: readonly string[] = [
   "jobs",

@@ -4,17 +4,17 @@
  */
 
 import { Socket } from "node:net";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { RequestHead } from "../../src/protocols/http/request/request-head.js";
-import { WriteTurns } from "../../src/protocols/http/request/write-turns.js";
-import { SMALL_TRANSFER_BYTES, Transfer } from "../../src/protocols/transfer-queue.js";
-import type { NodeBroker } from "../../src/replica/broker.js";
-import { workOf } from "../../src/replica/scheduling/work.js";
-import { Meters } from "../../src/services/overview/statistics/meters.js";
-import type { PublishCommand } from "../../src/state-machine/command.js";
-import { createMessage } from "../../src/state-machine/message.js";
-import type { buffersOf } from "../support/buffers.js";
-import type { Flood } from "./scenario.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { RequestHead } from "../../src/protocols/http/request/request-head.ts";
+import { WriteTurns } from "../../src/protocols/http/request/write-turns.ts";
+import { SMALL_TRANSFER_BYTES, Transfer } from "../../src/protocols/transfer-queue.ts";
+import type { NodeBroker } from "../../src/replica/broker.ts";
+import { workOf } from "../../src/replica/scheduling/work.ts";
+import { Meters } from "../../src/services/overview/statistics/meters.ts";
+import type { PublishCommand } from "../../src/state-machine/command.ts";
+import { createMessage } from "../../src/state-machine/message.ts";
+import type { buffersOf } from "../support/buffers.ts";
+import type { Flood } from "./scenario.ts";
 
 const ROUND_TRIP_MS = 1;
 

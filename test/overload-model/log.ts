@@ -1,9 +1,9 @@
 /** Stands in for Raft. It commits proposals in order, and takes the time that their commands cost. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { decodeEnvelope } from "../../src/commands/decode.js";
-import type { Command, Envelope } from "../../src/state-machine/command.js";
-import { ModelBroker } from "../rate-model/cluster.js";
-import { costMsOf, type Scenario } from "./scenario.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { decodeEnvelope } from "../../src/commands/decode.ts";
+import type { Command, Envelope } from "../../src/state-machine/command.ts";
+import { ModelBroker } from "../rate-model/cluster.ts";
+import { costMsOf, type Scenario } from "./scenario.ts";
 
 export class Log {
   readonly brokers: readonly ModelBroker[];

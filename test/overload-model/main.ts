@@ -1,8 +1,8 @@
 /** The command line of the overload model. It exits with 1 if a scenario breaks a rule. */
 import { parseArgs } from "node:util";
-import { numberOf, runCommand } from "../support/command-line.js";
-import { scenarioOf } from "./scenario.js";
-import { verdictOf } from "./verdict.js";
+import { numberOf, runCommand } from "../support/command-line.ts";
+import { scenarioOf } from "./scenario.ts";
+import { verdictOf } from "./verdict.ts";
 
 const HELP = "npm run overload-model -- [--seed FIRST] [--count N | --minutes M]\n";
 

@@ -8,10 +8,10 @@ import {
   packet,
   publishPacket,
   text,
-} from "../../load/lib/mqtt-packets.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { MqttServer } from "../../src/protocols/mqtt/server.js";
-import type { Flood } from "./scenario.js";
+} from "../../load/lib/mqtt-packets.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { MqttServer } from "../../src/protocols/mqtt/server.ts";
+import type { Flood } from "./scenario.ts";
 
 export const KEEP_ALIVE_SECONDS = 2;
 const CHUNK_BYTES = 64 * 1024;

@@ -1,5 +1,5 @@
 /** Generates a cluster, its busy clients and its light ones from a seed. */
-import { Chance } from "../sim/world/chance.js";
+import { Chance } from "../sim/world/chance.ts";
 
 export interface Flood {
   readonly user: string;

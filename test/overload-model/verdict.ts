@@ -7,21 +7,21 @@
  * - A busy client is not disconnected, and loses nothing. Once it is dead, the node notices.
  */
 
-import type { AccessChange } from "../../src/base/access/model.js";
-import { BufferPool } from "../../src/base/limits/buffer-pool.js";
-import { silentLogger } from "../../src/base/runtime/logger.js";
-import { createMetrics } from "../../src/base/runtime/metrics.js";
-import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
-import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import { PresenceService } from "../../src/services/presences.js";
-import { ModelClock } from "../rate-model/clock.js";
-import { buffersOf } from "../support/buffers.js";
-import { plainGate } from "../support/gate.js";
-import { seededRandom } from "../support/seeded-random.js";
-import { BatchFlooder, type ModelNode } from "./batch-flooder.js";
-import { Log } from "./log.js";
-import { KEEP_ALIVE_SECONDS, LightClient, MqttFlooder } from "./mqtt-clients.js";
-import { costMsOf, type Flood, type Scenario, USERS } from "./scenario.js";
+import type { AccessChange } from "../../src/base/access/model.ts";
+import { BufferPool } from "../../src/base/limits/buffer-pool.ts";
+import { silentLogger } from "../../src/base/runtime/logger.ts";
+import { createMetrics } from "../../src/base/runtime/metrics.ts";
+import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.ts";
+import { SocketBudget } from "../../src/protocols/socket-budget.ts";
+import { PresenceService } from "../../src/services/presences.ts";
+import { ModelClock } from "../rate-model/clock.ts";
+import { buffersOf } from "../support/buffers.ts";
+import { plainGate } from "../support/gate.ts";
+import { seededRandom } from "../support/seeded-random.ts";
+import { BatchFlooder, type ModelNode } from "./batch-flooder.ts";
+import { Log } from "./log.ts";
+import { KEEP_ALIVE_SECONDS, LightClient, MqttFlooder } from "./mqtt-clients.ts";
+import { costMsOf, type Flood, type Scenario, USERS } from "./scenario.ts";
 
 const MIB = 1024 * 1024;
 /** The floods run alone for this long, in which a node learns how fast the cluster is. */

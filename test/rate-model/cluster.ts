@@ -2,23 +2,23 @@
  * The nodes' brokers, each with the production submitter and state machine. A shared list of proposals replaces Raft.
  * Batches have deadlines, unlike those of `FakeBroker`, because only then is the order across connections enforced.
  */
-import type { Identity } from "../../src/base/access/model.js";
-import { limits } from "../../src/base/limits/limits.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { decodeEnvelope } from "../../src/commands/decode.js";
-import type { SessionListener } from "../../src/replica/broker.js";
-import { SessionEvents } from "../../src/replica/client-events.js";
-import { withActor } from "../../src/replica/local-broker.js";
-import type { Done } from "../../src/replica/submitting/batch.js";
-import { Submitter } from "../../src/replica/submitting/submitter.js";
-import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
-import type { Command, Envelope } from "../../src/state-machine/command.js";
-import type { Applied } from "../../src/state-machine/effects.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { admissionOf } from "../support/admission.js";
-import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../support/array-broker.js";
-import { ArrayMessageStore } from "../support/array-message-store.js";
-import type { Program, Stall } from "./program.js";
+import type { Identity } from "../../src/base/access/model.ts";
+import { limits } from "../../src/base/limits/limits.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { decodeEnvelope } from "../../src/commands/decode.ts";
+import type { SessionListener } from "../../src/replica/broker.ts";
+import { SessionEvents } from "../../src/replica/client-events.ts";
+import { withActor } from "../../src/replica/local-broker.ts";
+import type { Done } from "../../src/replica/submitting/batch.ts";
+import { Submitter } from "../../src/replica/submitting/submitter.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.ts";
+import type { Command, Envelope } from "../../src/state-machine/command.ts";
+import type { Applied } from "../../src/state-machine/effects.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { admissionOf } from "../support/admission.ts";
+import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../support/array-broker.ts";
+import { ArrayMessageStore } from "../support/array-message-store.ts";
+import type { Program, Stall } from "./program.ts";
 
 export class Cluster {
   readonly brokers: readonly ModelBroker[];

@@ -8,13 +8,13 @@ import {
   PUBREL,
   readPublish,
   SUBACK,
-} from "../../load/lib/mqtt-packets.js";
-import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
-import type { ConnectionRecord, History, Message } from "./history.js";
-import { Link } from "./link.js";
-import type { ModelNode } from "./node.js";
-import { ackPacket, commandTopic, connectPacket, DISCONNECT, PINGREQ, subscribePacket } from "./packets.js";
-import type { Burst, Device, Visit } from "./program.js";
+} from "../../load/lib/mqtt-packets.ts";
+import type { Cancel, Clock } from "../../src/base/runtime/clock.ts";
+import type { ConnectionRecord, History, Message } from "./history.ts";
+import { Link } from "./link.ts";
+import type { ModelNode } from "./node.ts";
+import { ackPacket, commandTopic, connectPacket, DISCONNECT, PINGREQ, subscribePacket } from "./packets.ts";
+import type { Burst, Device, Visit } from "./program.ts";
 
 /** The packet id of every SUBSCRIBE. Publishes use the lower ones. */
 const SUBSCRIBE_ID = 65_535;

@@ -1,5 +1,5 @@
 /** Generates a program from a seed. */
-import { seededRandom } from "../../load/lib/support.js";
+import { seededRandom } from "../../load/lib/support.ts";
 import {
   type Burst,
   costMs,
@@ -10,7 +10,7 @@ import {
   type Stall,
   type User,
   type Visit,
-} from "./program.js";
+} from "./program.ts";
 
 const QOS_PATTERNS: readonly (readonly QoS[])[] = [
   [0],

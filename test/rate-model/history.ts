@@ -1,7 +1,7 @@
 /** The record of one run, which the checks read when the run is over. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { Device, Program, QoS } from "./program.js";
-import type { Trace } from "./trace.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { Device, Program, QoS } from "./program.ts";
+import type { Trace } from "./trace.ts";
 
 /** A point in a run. `step` orders the events that happen at the same time. */
 export interface Moment {

@@ -9,11 +9,11 @@ import {
   PUBREL,
   packet,
   SUBACK,
-} from "../../load/lib/mqtt-packets.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { ConnectionRecord, History, Message, Publish, Request } from "./history.js";
-import { publishBody } from "./packets.js";
-import { costMs } from "./program.js";
+} from "../../load/lib/mqtt-packets.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { ConnectionRecord, History, Message, Publish, Request } from "./history.ts";
+import { publishBody } from "./packets.ts";
+import { costMs } from "./program.ts";
 
 const PINGRESP = 13;
 /** The most that one read from a socket returns. */

@@ -1,9 +1,9 @@
 /** The command line of the rate limiter's model test. It exits with 1 if a program breaks a rule. */
 import { parseArgs } from "node:util";
-import { numberOf, runCommand } from "../support/command-line.js";
-import { programOf } from "./generator.js";
-import { Trace } from "./trace.js";
-import { verdictOf } from "./verdict.js";
+import { numberOf, runCommand } from "../support/command-line.ts";
+import { programOf } from "./generator.ts";
+import { Trace } from "./trace.ts";
+import { verdictOf } from "./verdict.ts";
 
 const HELP = `npm run rate-model -- [--seed FIRST] [--count N | --minutes M]
 npm run rate-model -- --seed S --trace

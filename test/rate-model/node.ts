@@ -1,18 +1,18 @@
 /** Runs the production MQTT server on one of the cluster's brokers, and reports to an `Observer`. */
 
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { silentLogger } from "../../src/base/runtime/logger.js";
-import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
-import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import { PresenceService } from "../../src/services/presences.js";
-import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
-import { createMessage } from "../../src/state-machine/message.js";
-import { buffersOf } from "../support/buffers.js";
-import { plainGate } from "../support/gate.js";
-import { seededRandom } from "../support/seeded-random.js";
-import type { ModelBroker } from "./cluster.js";
-import type { ConnectionRecord } from "./history.js";
-import type { Observer } from "./observer.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../src/base/runtime/logger.ts";
+import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.ts";
+import { SocketBudget } from "../../src/protocols/socket-budget.ts";
+import { PresenceService } from "../../src/services/presences.ts";
+import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.ts";
+import { createMessage } from "../../src/state-machine/message.ts";
+import { buffersOf } from "../support/buffers.ts";
+import { plainGate } from "../support/gate.ts";
+import { seededRandom } from "../support/seeded-random.ts";
+import type { ModelBroker } from "./cluster.ts";
+import type { ConnectionRecord } from "./history.ts";
+import type { Observer } from "./observer.ts";
 
 export class ModelNode {
   readonly server: MqttServer;

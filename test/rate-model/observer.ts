@@ -2,19 +2,19 @@
  * Records in the history what the nodes do: the packets that they read, the commands that they submit, the messages that
  * they store, and what they report. From inside the rate limiter, it takes only which publishes overflow a queue.
  */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
-import { Client } from "../../src/protocols/mqtt/client.js";
-import { Overflow } from "../../src/protocols/mqtt/overflow.js";
-import { PacketType, packetType } from "../../src/protocols/mqtt/packets/protocol.js";
-import type { MqttServer } from "../../src/protocols/mqtt/server.js";
-import type { Done } from "../../src/replica/submitting/batch.js";
-import { type ClientEventInput, ClientEvents } from "../../src/services/overview/clients/events.js";
-import type { Command, Envelope } from "../../src/state-machine/command.js";
-import type { Applied } from "../../src/state-machine/effects.js";
-import type { ConnectionRecord, History, Publish } from "./history.js";
-import { numberIn, willOwnerIn } from "./packets.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { type Logger, silentLogger } from "../../src/base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../src/base/runtime/metrics.ts";
+import { Client } from "../../src/protocols/mqtt/client.ts";
+import { Overflow } from "../../src/protocols/mqtt/overflow.ts";
+import { PacketType, packetType } from "../../src/protocols/mqtt/packets/protocol.ts";
+import type { MqttServer } from "../../src/protocols/mqtt/server.ts";
+import type { Done } from "../../src/replica/submitting/batch.ts";
+import { type ClientEventInput, ClientEvents } from "../../src/services/overview/clients/events.ts";
+import type { Command, Envelope } from "../../src/state-machine/command.ts";
+import type { Applied } from "../../src/state-machine/effects.ts";
+import type { ConnectionRecord, History, Publish } from "./history.ts";
+import { numberIn, willOwnerIn } from "./packets.ts";
 
 /** The methods by which a `Client` learns that its connection is ending. */
 const ENDINGS = ["closeAfterQueue", "displaced", "stopping", "ended"] as const;

@@ -1,7 +1,7 @@
 /** Encodes the packets that devices send, and the payloads by which the model recognises their messages. */
-import { packet, text } from "../../load/lib/mqtt-packets.js";
-import type { ConnectionRecord, Message } from "./history.js";
-import type { Device } from "./program.js";
+import { packet, text } from "../../load/lib/mqtt-packets.ts";
+import type { ConnectionRecord, Message } from "./history.ts";
+import type { Device } from "./program.ts";
 
 export const PINGREQ = Buffer.of(0xc0, 0);
 export const DISCONNECT = Buffer.of(0xe0, 0);

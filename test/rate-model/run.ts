@@ -1,13 +1,13 @@
 /** Runs a program, from creating its users to shutting the nodes down, and returns what happened. */
-import { type AccessChange, NO_LIMITS } from "../../src/base/access/model.js";
-import { ModelClock } from "./clock.js";
-import { Cluster } from "./cluster.js";
-import { ModelDevice } from "./device.js";
-import { History } from "./history.js";
-import { ModelNode } from "./node.js";
-import { Observer } from "./observer.js";
-import type { Program, User } from "./program.js";
-import type { Trace } from "./trace.js";
+import { type AccessChange, NO_LIMITS } from "../../src/base/access/model.ts";
+import { ModelClock } from "./clock.ts";
+import { Cluster } from "./cluster.ts";
+import { ModelDevice } from "./device.ts";
+import { History } from "./history.ts";
+import { ModelNode } from "./node.ts";
+import { Observer } from "./observer.ts";
+import type { Program, User } from "./program.ts";
+import type { Trace } from "./trace.ts";
 
 /** How long the nodes keep running after the last device has finished. It outlasts every keep-alive timeout. */
 const AFTERMATH_MS = 150_000;

@@ -1,16 +1,16 @@
 /** Runs a program and applies all checks to it. */
-import { checkAdmission } from "./checks/admission.js";
-import type { Check, Violation } from "./checks/check.js";
-import { checkDelay } from "./checks/delay.js";
-import { checkEndings } from "./checks/endings.js";
-import { checkOrder } from "./checks/order.js";
-import { checkOverdraft } from "./checks/overdraft.js";
-import { queuesOf } from "./checks/queues.js";
-import { checkRefusals } from "./checks/refusals.js";
-import { checkWills } from "./checks/wills.js";
-import type { Program } from "./program.js";
-import { run } from "./run.js";
-import type { Trace } from "./trace.js";
+import { checkAdmission } from "./checks/admission.ts";
+import type { Check, Violation } from "./checks/check.ts";
+import { checkDelay } from "./checks/delay.ts";
+import { checkEndings } from "./checks/endings.ts";
+import { checkOrder } from "./checks/order.ts";
+import { checkOverdraft } from "./checks/overdraft.ts";
+import { queuesOf } from "./checks/queues.ts";
+import { checkRefusals } from "./checks/refusals.ts";
+import { checkWills } from "./checks/wills.ts";
+import type { Program } from "./program.ts";
+import { run } from "./run.ts";
+import type { Trace } from "./trace.ts";
 
 const CHECKS: readonly Check[] = [
   checkDelay,

@@ -9,8 +9,8 @@ import {
   type SyntaxNode,
   stringOf,
   walk,
-} from "../tidy/source.js";
-import { blocks, code, fenced, joined, list, prose } from "./markdown.js";
+} from "../tidy/source.ts";
+import { blocks, code, fenced, joined, list, prose } from "./markdown.ts";
 
 interface Declared {
   readonly name: string;

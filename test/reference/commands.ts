@@ -1,8 +1,8 @@
 /** Generates the reference for the settings and the `--help` texts. Columns become lists, which fit a narrow screen. */
-import { commandHelp } from "../../src/cli/base/run-command.js";
-import { loadCommands } from "../../src/cli/commands.js";
-import { settingSections, settingsHelp } from "../../src/config/help.js";
-import { blocks, code, fenced, list, prose, sentence } from "./markdown.js";
+import { commandHelp } from "../../src/cli/base/run-command.ts";
+import { loadCommands } from "../../src/cli/commands.ts";
+import { settingSections, settingsHelp } from "../../src/config/help.ts";
+import { blocks, code, fenced, list, prose, sentence } from "./markdown.ts";
 
 export const configuration = (): string =>
   blocks(

@@ -1,8 +1,8 @@
 /** Generates the reference for the errors in src/base/errors.ts. test/tidy.isolated.test.ts detects codes missing from it. */
-import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.js";
-import { type ErrorRow, REQUEST_ERRORS } from "../../src/base/errors.js";
-import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason-codes.js";
-import { blocks, code, joined, list, sentence } from "./markdown.js";
+import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.ts";
+import { type ErrorRow, REQUEST_ERRORS } from "../../src/base/errors.ts";
+import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason-codes.ts";
+import { blocks, code, joined, list, sentence } from "./markdown.ts";
 
 const STATUSES = {
   "Invalid requests": [400, 405, 406, 415, 422, 426],

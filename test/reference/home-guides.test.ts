@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../load/lib/paths.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 const read = (path: string): string => readFileSync(join(repositoryRoot(), path), "utf8");
 

@@ -1,10 +1,10 @@
 /** Fills in the placeholders of limits.md: `{name}` is a key in a table of limits, and `{path NAME}` is a constant in a source file. */
 
-import { formatExactBytes } from "../../common/units.js";
-import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.js";
-import { REQUEST_ERRORS } from "../../src/base/errors.js";
-import { authenticationLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.js";
-import { readText } from "../tidy/source.js";
+import { formatExactBytes } from "../../common/units.ts";
+import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.ts";
+import { REQUEST_ERRORS } from "../../src/base/errors.ts";
+import { authenticationLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.ts";
+import { readText } from "../tidy/source.ts";
 
 const TABLES: Record<string, unknown> = {
   ...memoryBounds(Number.POSITIVE_INFINITY),

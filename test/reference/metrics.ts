@@ -3,11 +3,11 @@ import { readdirSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { Registry } from "prom-client";
 import { expect, onTestFinished, vi } from "vitest";
-import { asLocalAdministrator, edgeOf, started } from "../integration/edges/stage.js";
-import { ask, startTlsNode } from "../integration/tls/support.js";
-import type { TestNode } from "../support/test-node.js";
-import { readText } from "../tidy/source.js";
-import { blocks, code, joined, list, sentence } from "./markdown.js";
+import { asLocalAdministrator, edgeOf, started } from "../integration/edges/stage.ts";
+import { ask, startTlsNode } from "../integration/tls/support.ts";
+import type { TestNode } from "../support/test-node.ts";
+import { readText } from "../tidy/source.ts";
+import { blocks, code, joined, list, sentence } from "./markdown.ts";
 
 /** The sections of the page. A metric goes into the first one whose pattern matches its name. */
 const SECTIONS = Object.entries({

@@ -1,13 +1,13 @@
 /** Checks that docs/reference is up to date. With `-u`, it regenerates the marked parts; the rest is edited by hand. */
 import { expect, it } from "vitest";
-import { readText } from "../tidy/source.js";
-import { client } from "./client.js";
-import { commands, configuration } from "./commands.js";
-import { errors } from "./errors.js";
-import { limits } from "./limits.js";
-import { prose } from "./markdown.js";
-import { metrics } from "./metrics.js";
-import { routes } from "./routes.js";
+import { readText } from "../tidy/source.ts";
+import { client } from "./client.ts";
+import { commands, configuration } from "./commands.ts";
+import { errors } from "./errors.ts";
+import { limits } from "./limits.ts";
+import { prose } from "./markdown.ts";
+import { metrics } from "./metrics.ts";
+import { routes } from "./routes.ts";
 
 const PAGES = { routes, commands, configuration, errors, metrics, limits, client };
 const GENERATED = /^(<!-- generated: .* -->)$[\s\S]*?^(<!-- end -->)$/gm;

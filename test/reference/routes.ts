@@ -1,9 +1,9 @@
 /** Generates the reference for the routes and schemas in /openapi.json. */
 import { onTestFinished } from "vitest";
-import { REQUEST_ERRORS } from "../../src/base/errors.js";
-import { REQUIREMENTS, type Requirement } from "../../src/protocols/http/access/requirement.js";
-import { startHttpHost } from "../support/http-host.js";
-import { blocks, code, joined, list, prose, sentence } from "./markdown.js";
+import { REQUEST_ERRORS } from "../../src/base/errors.ts";
+import { REQUIREMENTS, type Requirement } from "../../src/protocols/http/access/requirement.ts";
+import { startHttpHost } from "../support/http-host.ts";
+import { blocks, code, joined, list, prose, sentence } from "./markdown.ts";
 
 interface Schema extends Partial<Record<"anyOf" | "oneOf" | "allOf" | "prefixItems", Schema[]>> {
   $ref?: string;

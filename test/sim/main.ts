@@ -2,15 +2,15 @@
  * The simulator's command line. `npm run sim -- --seeds N [--first S] [--nodes 1|3|5]` runs many seeds on all cores,
  * and `--seed S --trace` prints the trace of one. It exits with 1 if an invariant was violated.
  */
-import { runCommand } from "../support/command-line.js";
-import type { Size } from "./profile.js";
-import { cpuMsSince } from "./runner/cpu.js";
-import { runCrew } from "./runner/crew.js";
-import { Figures } from "./runner/figures.js";
-import { type Request, requestOf, SIZES } from "./runner/request.js";
-import { shrink } from "./runner/shrink.js";
-import type { Assignment } from "./runner/worker.js";
-import { run } from "./simulation.js";
+import { runCommand } from "../support/command-line.ts";
+import type { Size } from "./profile.ts";
+import { cpuMsSince } from "./runner/cpu.ts";
+import { runCrew } from "./runner/crew.ts";
+import { Figures } from "./runner/figures.ts";
+import { type Request, requestOf, SIZES } from "./runner/request.ts";
+import { shrink } from "./runner/shrink.ts";
+import type { Assignment } from "./runner/worker.ts";
+import { run } from "./simulation.ts";
 
 /** The cluster sizes of ten consecutive seeds, used when --nodes is not given. */
 const MIX: readonly Size[] = [3, 5, 3, 1, 3, 5, 3, 1, 3, 5];

@@ -1,11 +1,11 @@
 /** Tests the safety and liveness modes. The other files use the default mode. */
 
 import { expect, test } from "vitest";
-import { sample } from "../support/effort.js";
-import { profileOf, type Size } from "./profile.js";
-import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./runner/slice.js";
-import { type Mode, type RunResult, run } from "./simulation.js";
-import { Chance } from "./world/chance.js";
+import { sample } from "../support/effort.ts";
+import { profileOf, type Size } from "./profile.ts";
+import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./runner/slice.ts";
+import { type Mode, type RunResult, run } from "./simulation.ts";
+import { Chance } from "./world/chance.ts";
 
 /** The number of seeds for the test of safety mode. That test counts crashes, and their number varies a lot between seeds. */
 const SEEDS = 10;

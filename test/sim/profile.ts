@@ -1,11 +1,11 @@
 /** The parameters of a run, drawn from its seed: cluster size, pace, workload and fault rates. */
 
-import { AUTOMATIC, FOREVER } from "../../src/base/limits/limits.js";
-import type { MachineOptions } from "../../src/state-machine/state.js";
-import type { FanoutLimits } from "../../src/topics/registry.js";
-import type { Plan } from "./groups/plan.js";
-import { MISHAPS, type Mishap } from "./idle-periods/mishaps.js";
-import type { Chance } from "./world/chance.js";
+import { AUTOMATIC, FOREVER } from "../../src/base/limits/limits.ts";
+import type { MachineOptions } from "../../src/state-machine/state.ts";
+import type { FanoutLimits } from "../../src/topics/registry.ts";
+import type { Plan } from "./groups/plan.ts";
+import { MISHAPS, type Mishap } from "./idle-periods/mishaps.ts";
+import type { Chance } from "./world/chance.ts";
 
 export interface Profile {
   readonly voters: readonly string[];

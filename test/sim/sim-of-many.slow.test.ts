@@ -1,8 +1,8 @@
 /** Runs a fixed range of seeds with three and five voters. Every invariant must hold. For longer runs, use `npm run sim`. */
 import { expect, test } from "vitest";
-import { sample } from "../support/effort.js";
-import type { Size } from "./profile.js";
-import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.js";
+import { sample } from "../support/effort.ts";
+import type { Size } from "./profile.ts";
+import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.ts";
 
 const many: readonly (readonly [Size, number])[] = [
   [3, sample(12, 40)],

@@ -4,10 +4,10 @@
  */
 
 import { describe, expect, test } from "vitest";
-import { CRASH_POINTS } from "../../cluster/ready-loop.js";
-import { sample } from "../support/effort.js";
-import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.js";
-import { run } from "./simulation.js";
+import { CRASH_POINTS } from "../../cluster/ready-loop.ts";
+import { sample } from "../support/effort.ts";
+import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.ts";
+import { run } from "./simulation.ts";
 
 const SEEDS = sample(45, 100);
 /** The session events that the runs must cover. Each event must occur at least WAYS_MIN times. */

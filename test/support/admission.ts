@@ -1,11 +1,11 @@
 /** Builds admission control on a real state machine. It has plenty of disk and memory unless a test sets a limit. */
-import { limits } from "../../src/base/limits/limits.js";
-import { silentLogger } from "../../src/base/runtime/logger.js";
-import { AdmissionControl } from "../../src/replica/admission/admission.js";
-import type { Resources } from "../../src/replica/admission/check.js";
-import { Ledger } from "../../src/replica/admission/ledger.js";
-import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/admission/memory-watch.js";
-import { DiskQuotas } from "../../src/replica/disk/disk-quotas.js";
+import { limits } from "../../src/base/limits/limits.ts";
+import { silentLogger } from "../../src/base/runtime/logger.ts";
+import { AdmissionControl } from "../../src/replica/admission/admission.ts";
+import type { Resources } from "../../src/replica/admission/check.ts";
+import { Ledger } from "../../src/replica/admission/ledger.ts";
+import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/admission/memory-watch.ts";
+import { DiskQuotas } from "../../src/replica/disk/disk-quotas.ts";
 
 export interface TestAdmission extends Resources {
   readonly admission: AdmissionControl;

@@ -1,24 +1,24 @@
 /** The production broker, state machine and topic brokers, with messages in an array. A subclass replaces the Raft log. */
 
-import { limits } from "../../src/base/limits/limits.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { Readiness } from "../../src/replica/broker.js";
-import { AccessEvents } from "../../src/replica/client-events.js";
-import { LocalBroker } from "../../src/replica/local-broker.js";
-import { EventIds } from "../../src/replica/reading/event-id.js";
-import type { Done } from "../../src/replica/submitting/batch.js";
-import { topicsOf } from "../../src/replica/topic-directory.js";
-import { RuleKeeper } from "../../src/services/retention/rule-keeper.js";
-import { CommandSchemaCheck } from "../../src/services/schemas/schema-check.js";
-import type { Command } from "../../src/state-machine/command.js";
-import type { Effect } from "../../src/state-machine/effects.js";
-import type { Machine } from "../../src/state-machine/machine.js";
-import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";
-import { admissionOf } from "./admission.js";
-import type { ArrayMessageStore } from "./array-message-store.js";
-import { MemoryMessageStore } from "./memory-store.js";
-import { fixedTerms, sizeServices } from "./retention-services.js";
-import { StoppableWrites } from "./stoppable-writes.js";
+import { limits } from "../../src/base/limits/limits.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { Readiness } from "../../src/replica/broker.ts";
+import { AccessEvents } from "../../src/replica/client-events.ts";
+import { LocalBroker } from "../../src/replica/local-broker.ts";
+import { EventIds } from "../../src/replica/reading/event-id.ts";
+import type { Done } from "../../src/replica/submitting/batch.ts";
+import { topicsOf } from "../../src/replica/topic-directory.ts";
+import { RuleKeeper } from "../../src/services/retention/rule-keeper.ts";
+import { CommandSchemaCheck } from "../../src/services/schemas/schema-check.ts";
+import type { Command } from "../../src/state-machine/command.ts";
+import type { Effect } from "../../src/state-machine/effects.ts";
+import type { Machine } from "../../src/state-machine/machine.ts";
+import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.ts";
+import { admissionOf } from "./admission.ts";
+import type { ArrayMessageStore } from "./array-message-store.ts";
+import { MemoryMessageStore } from "./memory-store.ts";
+import { fixedTerms, sizeServices } from "./retention-services.ts";
+import { StoppableWrites } from "./stoppable-writes.ts";
 
 interface Parts {
   readonly machine: Machine;

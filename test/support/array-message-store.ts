@@ -2,7 +2,7 @@
  * An in-memory message store that a test controls. Asynchronous reads complete only when the test calls `land`, and any topic can
  * be trimmed through any position.
  */
-import type { StoredMessage } from "../../src/state-machine/message.js";
+import type { StoredMessage } from "../../src/state-machine/message.ts";
 import type {
   HistoryStartQuery,
   PageStore,
@@ -10,8 +10,8 @@ import type {
   ReadQuery,
   TopicSelection,
   TopicStats,
-} from "../../src/store/message-store.js";
-import { everythingOf, naiveStartOfPast } from "./naive-past.js";
+} from "../../src/store/message-store.ts";
+import { everythingOf, naiveStartOfPast } from "./naive-past.ts";
 
 export class ArrayMessageStore implements PageStore {
   readonly messages: StoredMessage[] = [];

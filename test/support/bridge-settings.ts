@@ -2,7 +2,7 @@
 import {
   type BridgeSettings,
   OPTIONAL_DEFAULTS,
-} from "../../src/services/consumers/bridge/bridge-settings.js";
+} from "../../src/services/consumers/bridge/bridge-settings.ts";
 
 export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
   return {

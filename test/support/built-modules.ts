@@ -7,7 +7,7 @@
 import { dirname, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Plugin } from "vitest/config";
-import { repositoryRoot } from "../../load/lib/paths.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 const BUILT = /^(src|cluster|common|load|test\/sim)\/.*(?<!\.test)\.[jt]s$/;
 

@@ -1,9 +1,9 @@
 /** Simulated peers for RPC tests. A test can delay, drop or inspect each frame that they exchange. */
 
-import type { NodeId } from "../../cluster/base/types.js";
-import { Calls } from "../../cluster/calls.js";
-import type { PeerFrame, RequestFrame, ResponseFrame } from "../../cluster/transport/transport.js";
-import type { HandTicker } from "./memory-group.js";
+import type { NodeId } from "../../cluster/base/types.ts";
+import { Calls } from "../../cluster/calls.ts";
+import type { PeerFrame, RequestFrame, ResponseFrame } from "../../cluster/transport/transport.ts";
+import type { HandTicker } from "./memory-group.ts";
 
 export interface SentFrame {
   readonly from: NodeId;

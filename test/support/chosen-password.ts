@@ -1,7 +1,7 @@
 /** Checks that a running node hashes and verifies a chosen password, for which it needs Argon2's binary. */
 import { expect } from "vitest";
-import { loginHeader, post } from "../../load/lib/accounts.js";
-import type { Address } from "../../load/lib/server.js";
+import { loginHeader, post } from "../../load/lib/accounts.ts";
+import type { Address } from "../../load/lib/server.ts";
 
 const ADMIN = { name: "admin", password: "pão de açúcar" };
 

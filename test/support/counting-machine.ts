@@ -1,6 +1,6 @@
 /** A state machine for replication tests. It records the applied commands in order, and supports snapshots. */
-import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
-import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
+import type { SnapshotSource } from "../../cluster/log/snapshot-store.ts";
+import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.ts";
 
 const FILE = "applied.json";
 

@@ -1,5 +1,5 @@
 /** A state machine's counters as plain objects, which a test can compare in one assertion. */
-import type { Machine } from "../../src/state-machine/machine.js";
+import type { Machine } from "../../src/state-machine/machine.ts";
 
 export function sessionCounts({ sessions: { size, connected, subscriptions }, wills }: Machine) {
   return {

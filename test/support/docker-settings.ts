@@ -1,7 +1,7 @@
 /** Reads the settings that a node gets from the image and the Compose files, for tests without a container engine. */
 
-import { readText } from "../tidy/source.js";
-import { parse } from "./yaml.js";
+import { readText } from "../tidy/source.ts";
+import { parse } from "./yaml.ts";
 
 type Variables = Record<string, string>;
 

@@ -5,8 +5,8 @@ import { type AddressInfo, createServer as createTcpServer, type Server, type So
 import { buffer } from "node:stream/consumers";
 import { Webhook } from "standardwebhooks";
 import { onTestFinished } from "vitest";
-import { TcpProxy } from "../../load/lib/tcp-proxy.js";
-import { autoClose } from "./cleanup.js";
+import { TcpProxy } from "../../load/lib/tcp-proxy.ts";
+import { autoClose } from "./cleanup.ts";
 
 export interface Call {
   readonly path: string;

@@ -3,23 +3,23 @@
  * There is no Raft log: a proposal is applied at the end of the event loop turn, unless the test holds commits.
  */
 
-import type { Identity } from "../../src/base/access/model.js";
-import type { ErrorCode } from "../../src/base/errors.js";
-import { limits } from "../../src/base/limits/limits.js";
-import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
-import { decodeEnvelope } from "../../src/commands/decode.js";
-import type { SessionListener } from "../../src/replica/broker.js";
-import { SessionEvents } from "../../src/replica/client-events.js";
-import { withActor } from "../../src/replica/local-broker.js";
-import { Submitter } from "../../src/replica/submitting/submitter.js";
-import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
-import type { Command, PublishCommand } from "../../src/state-machine/command.js";
-import type { CommandResult } from "../../src/state-machine/effects.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { admissionOf } from "./admission.js";
-import { ArrayBroker, adoptBehaviour, FANOUT_LIMITS, type SessionEffect } from "./array-broker.js";
-import { ArrayMessageStore } from "./array-message-store.js";
-import { keepChanges, recordsOf } from "./kept-records.js";
+import type { Identity } from "../../src/base/access/model.ts";
+import type { ErrorCode } from "../../src/base/errors.ts";
+import { limits } from "../../src/base/limits/limits.ts";
+import { type Clock, systemClock } from "../../src/base/runtime/clock.ts";
+import { decodeEnvelope } from "../../src/commands/decode.ts";
+import type { SessionListener } from "../../src/replica/broker.ts";
+import { SessionEvents } from "../../src/replica/client-events.ts";
+import { withActor } from "../../src/replica/local-broker.ts";
+import { Submitter } from "../../src/replica/submitting/submitter.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.ts";
+import type { Command, PublishCommand } from "../../src/state-machine/command.ts";
+import type { CommandResult } from "../../src/state-machine/effects.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { admissionOf } from "./admission.ts";
+import { ArrayBroker, adoptBehaviour, FANOUT_LIMITS, type SessionEffect } from "./array-broker.ts";
+import { ArrayMessageStore } from "./array-message-store.ts";
+import { keepChanges, recordsOf } from "./kept-records.ts";
 
 export class FakeBroker extends ArrayBroker {
   /** Every command that was submitted. */

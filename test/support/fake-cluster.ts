@@ -1,8 +1,8 @@
 /** A fake `ClusterControl` that records its calls. A test can make it lag or reject them. */
 
-import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
-import type { ClusterStatus, NodeBroker } from "../../src/replica/broker.js";
-import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
+import { type ErrorCode, JangadaError } from "../../src/base/errors.ts";
+import type { ClusterStatus, NodeBroker } from "../../src/replica/broker.ts";
+import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.ts";
 
 export class FakeCluster implements ClusterControl {
   /** Every call, in order, with its arguments. */

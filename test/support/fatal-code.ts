@@ -1,5 +1,5 @@
 /** The code of the `FatalError` that a task throws, or "none". */
-import { FatalError } from "../../src/base/errors.js";
+import { FatalError } from "../../src/base/errors.ts";
 
 export function fatalCodeOf(task: () => unknown): string {
   try {

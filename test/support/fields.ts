@@ -1,7 +1,7 @@
 /** Scans a payload for a single field. */
-import { meets } from "../../src/base/fields/field-value.js";
-import { FieldScanner } from "../../src/base/fields/scanner.js";
-import type { FieldCondition, FieldPath } from "../../src/base/fields/syntax.js";
+import { meets } from "../../src/base/fields/field-value.ts";
+import { FieldScanner } from "../../src/base/fields/scanner.ts";
+import type { FieldCondition, FieldPath } from "../../src/base/fields/syntax.ts";
 
 const valueAt = (payload: Uint8Array, path: FieldPath) => new FieldScanner([path]).scan(payload)(path);
 

@@ -1,9 +1,9 @@
 /** An authentication gate for protocol server tests. It stores passwords in plain text instead of hashing them. */
-import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.js";
-import { JangadaError } from "../../src/base/errors.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { Authenticator } from "../../src/services/security/credentials.js";
-import { Gate, type GateOptions } from "../../src/services/security/gate.js";
+import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.ts";
+import { JangadaError } from "../../src/base/errors.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { Authenticator } from "../../src/services/security/credentials.ts";
+import { Gate, type GateOptions } from "../../src/services/security/gate.ts";
 
 export function plainGate(broker: GateOptions["broker"], clock: Clock): Gate {
   const authenticator: Authenticator = {

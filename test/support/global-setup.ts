@@ -1,7 +1,7 @@
 /** Brings dist/ up to date before each run, also in watch mode. Threads and child processes always load it. */
 import { spawnSync } from "node:child_process";
 import type { TestProject } from "vitest/node";
-import { repositoryRoot } from "../../load/lib/paths.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 /** Returns whether the build succeeded. It prints its own errors. */
 function build(): boolean {

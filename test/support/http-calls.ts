@@ -1,7 +1,7 @@
 /** The HTTP requests that many tests make. */
 import { expect } from "vitest";
-import type { Address } from "../../load/lib/server.js";
-import { jsonOf } from "./answers.js";
+import type { Address } from "../../load/lib/server.ts";
+import { jsonOf } from "./answers.ts";
 
 type Headers = Record<string, string>;
 /** The arguments of a publish request. `query` must begin with "?". */

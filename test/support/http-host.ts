@@ -3,31 +3,31 @@
  * whole node: rejected commands, delayed commits, trimmed topics, or a node that is not ready.
  */
 
-import { BufferPool } from "../../src/base/limits/buffer-pool.js";
-import { systemClock } from "../../src/base/runtime/clock.js";
-import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
-import { createMetrics } from "../../src/base/runtime/metrics.js";
-import type { MemberServices, Monitoring } from "../../src/protocols/http/context.js";
+import { BufferPool } from "../../src/base/limits/buffer-pool.ts";
+import { systemClock } from "../../src/base/runtime/clock.ts";
+import { type Logger, silentLogger } from "../../src/base/runtime/logger.ts";
+import { createMetrics } from "../../src/base/runtime/metrics.ts";
+import type { MemberServices, Monitoring } from "../../src/protocols/http/context.ts";
 import {
   createHttpServer,
   type HttpServer,
   type HttpServerOptions,
-} from "../../src/protocols/http/server/server.js";
-import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import { ClientEvents } from "../../src/services/overview/clients/events.js";
-import { ClientFinder } from "../../src/services/overview/clients/finder.js";
-import { StoredHistory } from "../../src/services/overview/clients/history.js";
-import { clientMessages } from "../../src/services/overview/clients/messages.js";
-import { NodeClients } from "../../src/services/overview/clients/node-clients.js";
-import { SharedIds } from "../../src/services/overview/clients/shared-ids.js";
-import { Overview } from "../../src/services/overview/overview.js";
-import { Meters } from "../../src/services/overview/statistics/meters.js";
-import { PresenceService } from "../../src/services/presences.js";
-import { Requests } from "../../src/services/requests/requests.js";
-import { buffersOf } from "./buffers.js";
-import { FakeBroker } from "./fake-broker.js";
-import { FakeCluster } from "./fake-cluster.js";
-import { plainGate } from "./gate.js";
+} from "../../src/protocols/http/server/server.ts";
+import { SocketBudget } from "../../src/protocols/socket-budget.ts";
+import { ClientEvents } from "../../src/services/overview/clients/events.ts";
+import { ClientFinder } from "../../src/services/overview/clients/finder.ts";
+import { StoredHistory } from "../../src/services/overview/clients/history.ts";
+import { clientMessages } from "../../src/services/overview/clients/messages.ts";
+import { NodeClients } from "../../src/services/overview/clients/node-clients.ts";
+import { SharedIds } from "../../src/services/overview/clients/shared-ids.ts";
+import { Overview } from "../../src/services/overview/overview.ts";
+import { Meters } from "../../src/services/overview/statistics/meters.ts";
+import { PresenceService } from "../../src/services/presences.ts";
+import { Requests } from "../../src/services/requests/requests.ts";
+import { buffersOf } from "./buffers.ts";
+import { FakeBroker } from "./fake-broker.ts";
+import { FakeCluster } from "./fake-cluster.ts";
+import { plainGate } from "./gate.ts";
 
 /** The memory for request bodies and responses. */
 export const HTTP_BUDGET_BYTES = 64 * 2 ** 20;

@@ -1,5 +1,5 @@
 /** A map of records by key that replaces the state store in tests. */
-import type { Machine, StateRecord } from "../../src/state-machine/machine.js";
+import type { Machine, StateRecord } from "../../src/state-machine/machine.ts";
 
 /** Writes the state machine's changes to `records`, as a checkpoint does. Returns the changed keys, with "-" before deleted ones. */
 export function keepChanges(machine: Machine, records: Map<string, Uint8Array>): string[] {

@@ -1,6 +1,6 @@
 /** Helps tests make messages old. Age is measured in log time, which does not advance during a quick restart. */
 import { expect } from "vitest";
-import type { TestNode } from "./test-node.js";
+import type { TestNode } from "./test-node.ts";
 
 /** Publishes to a separate topic until, in log time, all earlier messages are older than `ageMs`. */
 export async function ageMessages({ url }: TestNode, ageMs: number): Promise<void> {

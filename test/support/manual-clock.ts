@@ -1,6 +1,6 @@
 /** A fake clock. Time stands still until a test advances it, and due timers then run one at a time, in order. */
-import { Scheduler } from "../../common/scheduler.js";
-import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
+import { Scheduler } from "../../common/scheduler.ts";
+import type { Cancel, Clock } from "../../src/base/runtime/clock.ts";
 
 interface Task {
   readonly dueMs: number;

@@ -3,16 +3,16 @@
  * with its dependencies, and `until` ticks until a condition holds.
  */
 
-import type { Ticker } from "../../cluster/base/types.js";
-import { EMPTY_CONF_STATE, type NodeId, type Roster } from "../../cluster/base/types.js";
-import type { Origin, RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
-import { RaftNode } from "../../cluster/node.js";
-import type { PeerIdentity } from "../../cluster/transport/handshake.js";
-import { CountingMachine } from "./counting-machine.js";
-import { emptyLogImage, MemoryLog, type MemoryLogImage } from "./memory-log.js";
-import { MemorySnapshotStore } from "./memory-snapshot-store.js";
-import type { MemoryNetwork } from "./memory-transport.js";
-import { seededRandom } from "./seeded-random.js";
+import type { Ticker } from "../../cluster/base/types.ts";
+import { EMPTY_CONF_STATE, type NodeId, type Roster } from "../../cluster/base/types.ts";
+import type { Origin, RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.ts";
+import { RaftNode } from "../../cluster/node.ts";
+import type { PeerIdentity } from "../../cluster/transport/handshake.ts";
+import { CountingMachine } from "./counting-machine.ts";
+import { emptyLogImage, MemoryLog, type MemoryLogImage } from "./memory-log.ts";
+import { MemorySnapshotStore } from "./memory-snapshot-store.ts";
+import type { MemoryNetwork } from "./memory-transport.ts";
+import { seededRandom } from "./seeded-random.ts";
 
 export const TICK_MS = 100;
 

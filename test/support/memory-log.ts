@@ -2,7 +2,7 @@
  * An in-memory Raft log. Its durable state is an image, on which a new log can be opened to simulate a restart. A write reaches
  * the image only after its sync, which a test or the simulator can delay or fail.
  */
-import { toDiskError } from "../../cluster/base/errors.js";
+import { toDiskError } from "../../cluster/base/errors.ts";
 import {
   EMPTY_HARD_STATE,
   type HardState,
@@ -11,10 +11,10 @@ import {
   type RaftEntry,
   type SnapshotMeta,
   type Term,
-} from "../../cluster/base/types.js";
-import { ByteBudget } from "../../cluster/log/entry-reader.js";
-import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
-import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
+} from "../../cluster/base/types.ts";
+import { ByteBudget } from "../../cluster/log/entry-reader.ts";
+import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.ts";
+import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.ts";
 
 /** The durable state. `entries` follow the snapshot marker without a gap. */
 export interface MemoryLogImage {

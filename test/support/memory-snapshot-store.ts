@@ -1,17 +1,17 @@
 /** An in-memory snapshot store. Its durable state is an image, on which a new store can be opened to simulate a restart. */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../cluster/base/errors.js";
-import type { SnapshotMeta } from "../../cluster/base/types.js";
-import { isFileName } from "../../cluster/log/snapshot-manifest.js";
-import { plainMeta } from "../../cluster/log/snapshot-meta.js";
+import { ClusterError } from "../../cluster/base/errors.ts";
+import type { SnapshotMeta } from "../../cluster/base/types.ts";
+import { isFileName } from "../../cluster/log/snapshot-manifest.ts";
+import { plainMeta } from "../../cluster/log/snapshot-meta.ts";
 import type {
   HeldSnapshot,
   SnapshotFile,
   SnapshotSink,
   SnapshotSource,
   SnapshotStore,
-} from "../../cluster/log/snapshot-store.js";
-import { assertInvariant } from "../../common/errors.js";
+} from "../../cluster/log/snapshot-store.ts";
+import { assertInvariant } from "../../common/errors.ts";
 
 /** The durable state. */
 export interface MemorySnapshotImage {

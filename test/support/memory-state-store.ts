@@ -2,14 +2,14 @@
  * An in-memory state store. Its durable state is an image that holds the result of the last completed commit. A new store can be
  * opened on the image to simulate a restart.
  */
-import { assertInvariant } from "../../src/base/errors.js";
+import { assertInvariant } from "../../src/base/errors.ts";
 import {
   assertStateKey,
   firstChunk,
   type StateStore,
   type StateStoreChange,
   type StateView,
-} from "../../src/store/state/state-store.js";
+} from "../../src/store/state/state-store.ts";
 
 /** How many entries are passed to `firstChunk` at a time. This is more than fit in a chunk, so it does not shorten any chunk. */
 const SLICE = 1_000;

@@ -3,10 +3,10 @@
  * can be opened to simulate a restart. Retention removes single messages here, but whole blocks and segments on disk.
  */
 
-import { assertInvariant } from "../../src/base/errors.js";
-import type { StoredMessage, TopicRef } from "../../src/state-machine/message.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-dead-letters.js";
-import type { MemberStore } from "../../src/store/member-store.js";
+import { assertInvariant } from "../../src/base/errors.ts";
+import type { StoredMessage, TopicRef } from "../../src/state-machine/message.ts";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-dead-letters.ts";
+import type { MemberStore } from "../../src/store/member-store.ts";
 import {
   type HistoryStartQuery,
   PageBuilder,
@@ -15,8 +15,8 @@ import {
   type StoreMark,
   type TopicSelection,
   type TopicStats,
-} from "../../src/store/message-store.js";
-import { storeCorrupt } from "../../src/store/messages/format/segment-format.js";
+} from "../../src/store/message-store.ts";
+import { storeCorrupt } from "../../src/store/messages/format/segment-format.ts";
 import type {
   HeldBytes,
   HistoryStats,
@@ -27,8 +27,8 @@ import type {
   RetentionRuleStats,
   RetentionSurvey,
   RewriteOutcome,
-} from "../../src/store/retention-store.js";
-import { everythingOf, naiveStartOfPast } from "./naive-past.js";
+} from "../../src/store/retention-store.ts";
+import { everythingOf, naiveStartOfPast } from "./naive-past.ts";
 
 /** The state that survives a crash: the synced messages, and each topic's last removed position. */
 export interface MemoryMessageImage {

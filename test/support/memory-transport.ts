@@ -3,8 +3,8 @@
  * be cut separately.
  */
 
-import type { NodeId } from "../../cluster/base/types.js";
-import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
+import type { NodeId } from "../../cluster/base/types.ts";
+import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.ts";
 
 /** The network that connects in-memory transports. */
 export class MemoryNetwork {

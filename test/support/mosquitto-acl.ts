@@ -1,8 +1,8 @@
 /** Generates mosquitto ACL files with deny lines, and decides whether an import has reported a difference. */
-import type { Random } from "../../src/base/runtime/random.js";
-import { filterMatches } from "../../src/base/topic-names/topic-name.js";
-import type { Difference } from "../../src/services/security/mosquitto-acl.js";
-import { seededRandom } from "./seeded-random.js";
+import type { Random } from "../../src/base/runtime/random.ts";
+import { filterMatches } from "../../src/base/topic-names/topic-name.ts";
+import type { Difference } from "../../src/services/security/mosquitto-acl.ts";
+import { seededRandom } from "./seeded-random.ts";
 
 export type Right = "read" | "write";
 

@@ -1,6 +1,6 @@
 /** A reference implementation of `ReadableStore.startOfHistory` that scans every message. */
-import type { StoredMessage } from "../../src/state-machine/message.js";
-import type { HistoryStartQuery, ReadQuery } from "../../src/store/message-store.js";
+import type { StoredMessage } from "../../src/state-machine/message.ts";
+import type { HistoryStartQuery, ReadQuery } from "../../src/store/message-store.ts";
 
 /** A read query for all stored messages that the history query could select. */
 export function everythingOf({ topics, through }: HistoryStartQuery): ReadQuery {

@@ -1,6 +1,6 @@
 /** Mocks of ntfy, Slack, Discord and Telegram, which enforce each service's body, length and rate limits. */
-import type { PresetName } from "../../common/notification-presets.js";
-import { type Call, receiver } from "./endpoints.js";
+import type { PresetName } from "../../common/notification-presets.ts";
+import { type Call, receiver } from "./endpoints.ts";
 
 const TOKEN = "s3same-T0ken_x";
 const CHAT = "-1001234567890";

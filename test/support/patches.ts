@@ -3,8 +3,8 @@ import {
   immediateWrite,
   type PublishCommand,
   type TransactionCommand,
-} from "../../src/state-machine/command.js";
-import { publishOf } from "../unit/commands/arbitrary-command.js";
+} from "../../src/state-machine/command.ts";
+import { publishOf } from "../unit/commands/arbitrary-command.ts";
 
 function retained(topic: string, json: object): PublishCommand {
   const command = publishOf(topic, JSON.stringify(json));

@@ -1,21 +1,21 @@
 /** A member with a fake Raft core. The test controls its role, its view of the peers, and the outcome of its proposals. */
 
-import type { ClusterError } from "../../cluster/base/errors.js";
+import type { ClusterError } from "../../cluster/base/errors.ts";
 import {
   EMPTY_CONF_STATE,
   type MembershipChange,
   type Roster,
   type RosterMember,
-} from "../../cluster/base/types.js";
-import { DiskHealth } from "../../cluster/disk-health.js";
-import type { MemberProgress } from "../../cluster/engine/patches/engine-state.js";
-import type { CoreStatus } from "../../cluster/engine/raft-core.js";
-import type { MetPeer } from "../../cluster/known-peers.js";
-import { Leadership } from "../../cluster/leadership.js";
-import { MemberChanges } from "../../cluster/member-changes.js";
-import { RaftMembership } from "../../cluster/membership.js";
-import type { CallingPeers } from "./calling-peers.js";
-import { type HandTicker, TICK_MS, turnOfLoop } from "./memory-group.js";
+} from "../../cluster/base/types.ts";
+import { DiskHealth } from "../../cluster/disk-health.ts";
+import type { MemberProgress } from "../../cluster/engine/patches/engine-state.ts";
+import type { CoreStatus } from "../../cluster/engine/raft-core.ts";
+import type { MetPeer } from "../../cluster/known-peers.ts";
+import { Leadership } from "../../cluster/leadership.ts";
+import { MemberChanges } from "../../cluster/member-changes.ts";
+import { RaftMembership } from "../../cluster/membership.ts";
+import type { CallingPeers } from "./calling-peers.ts";
+import { type HandTicker, TICK_MS, turnOfLoop } from "./memory-group.ts";
 
 export const member = (id: string, tag = `t${id}`, wantsVote = true): RosterMember => ({
   peer: `h${id}:1`,

@@ -1,12 +1,12 @@
 /** Options for the retention services in tests. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { BacklogWatch } from "../../src/services/retention/backlog-watch.js";
-import { HistoryForecast } from "../../src/services/retention/history-forecast.js";
-import type { ReplicaMaintenanceOptions } from "../../src/services/retention/maintenance.js";
-import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
-import { SizeLimit } from "../../src/services/retention/size-limit.js";
-import type { Machine } from "../../src/state-machine/machine.js";
-import type { RetentionStore } from "../../src/store/retention-store.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { BacklogWatch } from "../../src/services/retention/backlog-watch.ts";
+import { HistoryForecast } from "../../src/services/retention/history-forecast.ts";
+import type { ReplicaMaintenanceOptions } from "../../src/services/retention/maintenance.ts";
+import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.ts";
+import { SizeLimit } from "../../src/services/retention/size-limit.ts";
+import type { Machine } from "../../src/state-machine/machine.ts";
+import type { RetentionStore } from "../../src/store/retention-store.ts";
 
 type Store = Pick<RetentionStore, "bytes" | "held" | "history" | "backlogBytes">;
 

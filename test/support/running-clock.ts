@@ -2,8 +2,8 @@
  * A clock for testing timeouts over real sockets. It advances by itself in fixed steps, and a late step still counts as one. So a
  * busy machine neither triggers a timeout nor inflates a measured time.
  */
-import { type Cancel, systemClock } from "../../src/base/runtime/clock.js";
-import { ManualClock } from "./manual-clock.js";
+import { type Cancel, systemClock } from "../../src/base/runtime/clock.ts";
+import { ManualClock } from "./manual-clock.ts";
 
 const STEP_MS = 5;
 

@@ -1,6 +1,6 @@
 /** The `Random` port with a seed: the same seed always gives the same numbers. */
-import { seededRandom as seededUnits } from "../../load/lib/support.js";
-import { type Random, randomFrom } from "../../src/base/runtime/random.js";
+import { seededRandom as seededUnits } from "../../load/lib/support.ts";
+import { type Random, randomFrom } from "../../src/base/runtime/random.ts";
 
 export function seededRandom(seed: number): Random {
   return randomFrom(seededUnits(seed));

@@ -1,7 +1,7 @@
 /** Runs before each test file, to fix the seed and make assertions cheaper. */
 import fc from "fast-check";
 import { chai, expect } from "vitest";
-import { tuneThread } from "../../src/base/runtime/tune-thread.js";
+import { tuneThread } from "../../src/base/runtime/tune-thread.ts";
 
 /** A fast comparison of byte arrays, which vitest would compare byte by byte, twice. Arrays of different classes are left to vitest. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {

@@ -3,7 +3,7 @@
  * fails the file if it has left a server, a connection or a child process running.
  */
 import { afterAll, vi } from "vitest";
-import { until } from "./until.js";
+import { until } from "./until.ts";
 
 /** Node's names for the resources that a test file must not leave open: servers, connections and child processes. */
 const KINDS = ["TCPServerWrap", "TCPSocketWrap", "ProcessWrap"];

@@ -3,8 +3,8 @@
  * synced data separately, so `afterPowerLoss` returns what a restart could find.
  */
 import { dirname } from "node:path";
-import type { Disk, DiskFile, DiskMode } from "../../common/disk.js";
-import { seededRandom } from "../../load/lib/support.js";
+import type { Disk, DiskFile, DiskMode } from "../../common/disk.ts";
+import { seededRandom } from "../../load/lib/support.ts";
 
 /**
  * `EIO` and `ENOSPC` fail the call. `torn` writes part of the data and fails. `short` writes half without an error, and has no

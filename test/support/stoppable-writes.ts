@@ -1,5 +1,5 @@
 /** A write scheduler that a test can stop, as if every sender had used up its share. */
-import type { Sender, Writes } from "../../src/replica/scheduling/write-scheduler.js";
+import type { Sender, Writes } from "../../src/replica/scheduling/write-scheduler.ts";
 
 const ALWAYS: Writes = { isBusy: false, waiting: 0, take: () => true, cancel: () => undefined };
 

@@ -3,14 +3,14 @@ import {
   type HandshakeRefusalCode,
   newProcessId,
   type PeerIdentity,
-} from "../../cluster/transport/handshake.js";
-import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
-import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
-import type { PeerFrame } from "../../cluster/transport/transport.js";
-import { freePort, seededRandom } from "../../load/lib/support.js";
-import { TcpProxy } from "../../load/lib/tcp-proxy.js";
-import type { TransportPair } from "../unit/contracts/transport.contract.js";
-import { RunningClock } from "./running-clock.js";
+} from "../../cluster/transport/handshake.ts";
+import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.ts";
+import { TcpTransport } from "../../cluster/transport/tcp-transport.ts";
+import type { PeerFrame } from "../../cluster/transport/transport.ts";
+import { freePort, seededRandom } from "../../load/lib/support.ts";
+import { TcpProxy } from "../../load/lib/tcp-proxy.ts";
+import type { TransportPair } from "../unit/contracts/transport.contract.ts";
+import { RunningClock } from "./running-clock.ts";
 
 export interface TestPeer {
   readonly transport: TcpTransport;

@@ -5,9 +5,9 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { silentLogger } from "../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../src/config/config.js";
-import { type RunningNode, type StartOptions, startNode } from "../../src/node/node.js";
+import { silentLogger } from "../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../src/config/config.ts";
+import { type RunningNode, type StartOptions, startNode } from "../../src/node/node.ts";
 
 export interface TestNode {
   /** `http://127.0.0.1:port` */

@@ -6,10 +6,10 @@ import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { expect } from "vitest";
 import { WebSocket } from "ws";
-import type { HttpServerOptions } from "../../src/protocols/http/server/server.js";
-import { type HttpHost, startHttpHost } from "./http-host.js";
-import { parsedResponse, RawConnection } from "./raw-http.js";
-import { Opcode, type ServerFrame, serverFrames } from "./websocket-frames.js";
+import type { HttpServerOptions } from "../../src/protocols/http/server/server.ts";
+import { type HttpHost, startHttpHost } from "./http-host.ts";
+import { parsedResponse, RawConnection } from "./raw-http.ts";
+import { Opcode, type ServerFrame, serverFrames } from "./websocket-frames.ts";
 
 /** The sample key and accept value from RFC 6455, 1.3. */
 const KEY = "dGhlIHNhbXBsZSBub25jZQ==";

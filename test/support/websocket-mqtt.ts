@@ -1,9 +1,9 @@
 /** MQTT over WebSocket, wired as in a node, but with fake brokers behind both servers. Tests build the client's frames by hand. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { startMqtt, type TestServer } from "../integration/mqtt/support/server.js";
-import type { RawConnection } from "./raw-http.js";
-import { clientFrame, Opcode } from "./websocket-frames.js";
-import { closeCodeOn, framesIn, openUpgraded, startServing } from "./websocket-host.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { startMqtt, type TestServer } from "../integration/mqtt/support/server.ts";
+import type { RawConnection } from "./raw-http.ts";
+import { clientFrame, Opcode } from "./websocket-frames.ts";
+import { closeCodeOn, framesIn, openUpgraded, startServing } from "./websocket-host.ts";
 
 export interface WebSocketMqtt {
   readonly mqtt: TestServer;

@@ -1,6 +1,6 @@
 /** The inputs for generating clients/js/src/wire.ts, which has the route types for the client and the dashboard. */
 import { createHash } from "node:crypto";
-import { startHttpHost } from "./http-host.js";
+import { startHttpHost } from "./http-host.ts";
 
 export const WIRE_FILE = "clients/js/src/wire.ts";
 export const WIRE_COMMAND = "npm run suite snippets -- wire --update";

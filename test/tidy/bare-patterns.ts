@@ -2,7 +2,7 @@
  * Finds regular expressions that `toMatchObject` would ignore. It compares the properties of objects, and a
  * regular expression has none that are enumerable, so `{ message: /text/ }` matches any message.
  */
-import { at, isNode, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.js";
+import { at, isNode, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.ts";
 
 /** For each kind of expression, the fields whose values become part of its result unchanged. */
 const PARTS: Readonly<Record<string, readonly string[]>> = {

@@ -1,10 +1,10 @@
 /** Checks that no recipe opens a node to a network, or starts a cluster without a secret. */
 import { readdirSync } from "node:fs";
 import { expect, it } from "vitest";
-import { planNodes } from "../../load/local-cluster/plan.js";
-import { commandsIn } from "../integration/docs/doc-commands.js";
-import { WRITTEN_PAGES } from "../integration/docs/manual-pages.js";
-import { readText } from "./source.js";
+import { planNodes } from "../../load/local-cluster/plan.ts";
+import { commandsIn } from "../integration/docs/doc-commands.ts";
+import { WRITTEN_PAGES } from "../integration/docs/manual-pages.ts";
+import { readText } from "./source.ts";
 
 const PAGES = ["README.md", "docker/README.md", ...WRITTEN_PAGES];
 const ALL = PAGES.flatMap((page) => commandsIn(readText(page)).map((command) => ({ page, ...command })));

@@ -1,7 +1,7 @@
 /** Checks that only the replay of old log entries depends on a cluster version at which no node serves. */
 import { describe, expect, it, test } from "vitest";
-import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.js";
-import { at, isNode, nameOf, parseSource, readSources, type SourceFile, walk } from "./source.js";
+import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.ts";
+import { at, isNode, nameOf, parseSource, readSources, type SourceFile, walk } from "./source.ts";
 
 const REPLAY_RULES = "src/state-machine/replay-rules.ts";
 /** The files outside the state machine that take part in replay. */
@@ -62,7 +62,7 @@ describe("the check of cluster versions", () => {
     "this.#clusterVersion() === 1;",
     "hello?.behaviour >= 6;",
     "(config.clusterVersionMax ?? newest) < 9;",
-    'import { PINS_SINCE } from "../state-machine/replay-rules.js";',
+    'import { PINS_SINCE } from "../state-machine/replay-rules.ts";',
   ])("forbids %s", (text) => {
     expect(check(text)).toHaveLength(1);
   });
@@ -77,7 +77,7 @@ describe("the check of cluster versions", () => {
   });
 
   it("lets the state machine import the rules of replay", () => {
-    expect(check('import { PINS_SINCE } from "./replay-rules.js";', "src/state-machine/a.ts")).toEqual([]);
+    expect(check('import { PINS_SINCE } from "./replay-rules.ts";', "src/state-machine/a.ts")).toEqual([]);
   });
 });
 

@@ -5,7 +5,7 @@
  */
 import { createRequire } from "node:module";
 import { expect, it } from "vitest";
-import { at, nameOf, parseSource, readSources, type SourceFile, walk } from "./source.js";
+import { at, nameOf, parseSource, readSources, type SourceFile, walk } from "./source.ts";
 
 const PARTS_OF_EXTRAS = new Set(["alarms", "consumers"]);
 

@@ -2,7 +2,7 @@
  * Deterministic code must not use clocks, randomness, timers or files directly. These are injected as ports, so that one seed
  * determines a whole simulation.
  */
-import { at, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.js";
+import { at, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.ts";
 
 /** The paths to which this rule applies. */
 export const DETERMINISTIC = [

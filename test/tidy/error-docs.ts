@@ -1,5 +1,5 @@
 /** Helpers for checking that the error codes in the source match those in docs/reference/errors.md. */
-import { isNode, nameOf, type SourceFile, stringOf, walk } from "./source.js";
+import { isNode, nameOf, type SourceFile, stringOf, walk } from "./source.ts";
 
 /** Codes that the page documents: each has a heading. */
 export function documentedCodes(page: string): string[] {

@@ -3,7 +3,7 @@
  * the two, so it would miss a cycle between a feature's folder and its `rules/` subfolder, for example.
  */
 import { dirname } from "node:path";
-import type { SourceFile } from "./source.js";
+import type { SourceFile } from "./source.ts";
 
 /** Files directly in these folders are checked one by one, because some import the subfolders and others are imported by them. */
 const AREAS = /^(clients\/js\/src|src\/(base|cli|protocols\/http|replica|services|state-machine|store))$/;

@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../load/lib/paths.js";
-import { testDirectory } from "../support/cleanup.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
+import { testDirectory } from "../support/cleanup.ts";
 
 const ROOT = repositoryRoot();
 

@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../load/lib/paths.js";
-import { readText } from "./source.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
+import { readText } from "./source.ts";
 
 const FILES = readdirSync(join(repositoryRoot(), "packaging"), { recursive: true, encoding: "utf8" })
   .map((path) => join("packaging", path))

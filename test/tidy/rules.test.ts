@@ -2,23 +2,23 @@
 
 import { relative } from "node:path";
 import { describe, expect, it, test } from "vitest";
-import { barePatterns } from "./bare-patterns.js";
-import { outsideWorld } from "./determinism-rules.js";
-import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.js";
-import { folderCircles } from "./folder-circles.js";
-import { parseSource, type SourceFile } from "./source.js";
+import { barePatterns } from "./bare-patterns.ts";
+import { outsideWorld } from "./determinism-rules.ts";
+import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.ts";
+import { folderCircles } from "./folder-circles.ts";
+import { parseSource, type SourceFile } from "./source.ts";
 
 const source = (text: string, path = "src/a.ts"): SourceFile => parseSource(path, text);
 
 describe("the import scanner", () => {
   test.each([
-    ['import { a } from "./b.js";', "src/b.ts"],
-    ['import type { a } from "../cluster/b.js";', "cluster/b.ts"],
-    ['import "./b.js";', "src/b.ts"],
-    ['export { a } from "./b.js";', "src/b.ts"],
-    ['export * from "./b.js";', "src/b.ts"],
-    ['const b = await import("./b.js");', "src/b.ts"],
-    ['type B = import("./b.js").B;', "src/b.ts"],
+    ['import { a } from "./b.ts";', "src/b.ts"],
+    ['import type { a } from "../cluster/b.ts";', "cluster/b.ts"],
+    ['import "./b.ts";', "src/b.ts"],
+    ['export { a } from "./b.ts";', "src/b.ts"],
+    ['export * from "./b.ts";', "src/b.ts"],
+    ['const b = await import("./b.ts");', "src/b.ts"],
+    ['type B = import("./b.ts").B;', "src/b.ts"],
     ['new Worker(new URL("./b.js", import.meta.url));', "src/b.ts"],
     ['import fs from "node:fs";', "node:fs"],
     ['import fs from "fs";', "node:fs"],
@@ -30,7 +30,7 @@ describe("the import scanner", () => {
 
   it("ignores imports in strings and comments, and URLs that are not module paths", () => {
     const text =
-      '// import "./b.js";\nconst a = \'import "./c.js"\';\nnew URL("./d.js", base);\nnew URL("..", import.meta.url);';
+      '// import "./b.ts";\nconst a = \'import "./c.ts"\';\nnew URL("./d.js", base);\nnew URL("..", import.meta.url);';
     expect(source(text).imports).toEqual([]);
   });
 });
@@ -110,7 +110,7 @@ it.each([
 ])("a cycle of type imports between %s is detected", (_, circle) => {
   const files = [...circle, "src/a -> src/leaf"].map((step) => {
     const [from = "", to = ""] = step.split(" -> ");
-    return parseSource(`${from}/x.ts`, `import type { X } from "./${relative(from, to)}/x.js";`);
+    return parseSource(`${from}/x.ts`, `import type { X } from "./${relative(from, to)}/x.ts";`);
   });
   expect(folderCircles(files)).toEqual(circle);
 });

@@ -3,8 +3,8 @@ import { readdirSync } from "node:fs";
 import { join, relative } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { createVitest } from "vitest/node";
-import { repositoryRoot } from "../../load/lib/paths.js";
-import { readText } from "./source.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
+import { readText } from "./source.ts";
 
 const TEST_FILE = /\.(?:test|spec|recipe|snippet)\.[cm]?[jt]sx?$/;
 

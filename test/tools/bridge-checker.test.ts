@@ -1,6 +1,6 @@
 /** Tests the soak test's checker of bridged messages. It must find each planted fault, but accept at-least-once duplicates. */
 import { expect, it } from "vitest";
-import { judge, type Taken, violationsOf } from "../../load/campaigns/soak/bridge-checker.js";
+import { judge, type Taken, violationsOf } from "../../load/campaigns/soak/bridge-checker.ts";
 
 /** Parses a list of messages. "a1" is message 1 on topic a from the local broker. An upper-case "A1" comes from the remote broker. */
 function taken(text: string): Taken[] {

@@ -1,9 +1,9 @@
 /** Tests the checker that compares our bridge with mosquitto's. It must find every difference, and allow only the listed ones. */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { BETTER, Judge, type Seen } from "../../load/campaigns/bridge-comparison/judge.js";
-import { LINE_SETS, type SetName } from "../../load/campaigns/bridge-comparison/lines.js";
-import { FAULTS, type Publish, scriptOf } from "../../load/campaigns/bridge-comparison/script.js";
+import { BETTER, Judge, type Seen } from "../../load/campaigns/bridge-comparison/judge.ts";
+import { LINE_SETS, type SetName } from "../../load/campaigns/bridge-comparison/lines.ts";
+import { FAULTS, type Publish, scriptOf } from "../../load/campaigns/bridge-comparison/script.ts";
 
 const topic = "out/a";
 const PUBLISHES: readonly Publish[] = [

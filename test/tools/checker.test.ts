@@ -1,7 +1,7 @@
 /** Tests the checker that all fault-injection campaigns use. It must pass a correct run, and find every kind of planted fault. */
 
 import { describe, expect, it } from "vitest";
-import { Campaign, type ViolationKind } from "../../load/campaigns/harness/campaign.js";
+import { Campaign, type ViolationKind } from "../../load/campaigns/harness/campaign.ts";
 import {
   checkSameOrder,
   checkSameStore,
@@ -9,9 +9,9 @@ import {
   checkStream,
   type Seen,
   type Stored,
-} from "../../load/campaigns/harness/checker.js";
-import { History } from "../../load/campaigns/harness/history.js";
-import { checkStores, checkStreams } from "../../load/campaigns/harness/inspect.js";
+} from "../../load/campaigns/harness/checker.ts";
+import { History } from "../../load/campaigns/harness/history.ts";
+import { checkStores, checkStreams } from "../../load/campaigns/harness/inspect.ts";
 
 const TOPICS = ["a", "b"];
 

@@ -4,9 +4,9 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
-import { KeyReader } from "../../load/local-cluster/keys.js";
-import { parseGroup, parseTraffic } from "../../load/local-cluster/member.js";
-import { claimDirectory, planNodes, portComplaint, takenPort } from "../../load/local-cluster/plan.js";
+import { KeyReader } from "../../load/local-cluster/keys.ts";
+import { parseGroup, parseTraffic } from "../../load/local-cluster/member.ts";
+import { claimDirectory, planNodes, portComplaint, takenPort } from "../../load/local-cluster/plan.ts";
 import {
   cutTo,
   type NodeStatus,
@@ -14,7 +14,7 @@ import {
   picture,
   TerminalScreen,
   warningIn,
-} from "../../load/local-cluster/screen.js";
+} from "../../load/local-cluster/screen.ts";
 
 const OPTIONS = { nodes: 3, mqttPort: 1883, httpPort: 8080, peerPort: 7001, dataDir: "d" };
 

@@ -1,6 +1,6 @@
 /** Tests how the compatibility campaign decides whether this build measures worse than the last release. */
 import { expect, it } from "vitest";
-import { bad, good, judge } from "../../load/campaigns/compatibility/verdict.js";
+import { bad, good, judge } from "../../load/campaigns/compatibility/verdict.ts";
 
 it("the compatibility check passes a measurement that is as good as in the release", () => {
   expect(judge(good("stored", 30), 30)).toEqual({ passes: true, text: "ok" });

@@ -1,16 +1,16 @@
 /** Tests the fault-injection campaign for Docker Compose without containers. Its checks must find each planted fault. */
 
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Clients } from "../../load/campaigns/compose/clients.js";
+import { Clients } from "../../load/campaigns/compose/clients.ts";
 import {
   atLeastOnce,
   exactlyOnceComplaints,
   longestPause,
   type Received,
   streamComplaints,
-} from "../../load/campaigns/compose/verdict.js";
-import { startServer } from "../../load/lib/server.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+} from "../../load/campaigns/compose/verdict.ts";
+import { startServer } from "../../load/lib/server.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../load/lib/support.ts";
 
 function event(number: number, topic: string, offset: number): Received {
   return { id: `1-${number}`, topic, offset, payload: `${topic}${offset}` };

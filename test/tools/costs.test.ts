@@ -1,13 +1,13 @@
 /** Tests how the benchmark `costs` samples and judges its rows, and how the results page shows them. */
 import { expect, it } from "vitest";
-import type { Context } from "../../load/bench/costs/context.js";
-import type { Task } from "../../load/bench/costs/feature.js";
-import { Inputs } from "../../load/bench/costs/inputs.js";
-import { sample } from "../../load/bench/costs/sampling.js";
-import { cellsOf, type Line } from "../../load/bench/costs/table.js";
-import { PAGE_FILE, pageFiles } from "../../load/bench/results/page.js";
-import { readCosts, saveCosts } from "../../load/bench/results/samples.js";
-import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+import type { Context } from "../../load/bench/costs/context.ts";
+import type { Task } from "../../load/bench/costs/feature.ts";
+import { Inputs } from "../../load/bench/costs/inputs.ts";
+import { sample } from "../../load/bench/costs/sampling.ts";
+import { cellsOf, type Line } from "../../load/bench/costs/table.ts";
+import { PAGE_FILE, pageFiles } from "../../load/bench/results/page.ts";
+import { readCosts, saveCosts } from "../../load/bench/results/samples.ts";
+import { removeDirectory, temporaryDirectory } from "../../load/lib/support.ts";
 
 const LINE: Line = { name: "list/http", work: "list", size: [1_000, "topics"], ms: [1, 2] };
 const verdictOf = (change: Partial<Line>) => cellsOf({ ...LINE, ...change }).at(-1);

@@ -1,9 +1,9 @@
 /** Tests the campaigns' checks of delivered messages. They must pass a correct sequence, and find every kind of planted fault. */
 
 import { expect, it } from "vitest";
-import type { ViolationKind } from "../../load/campaigns/harness/campaign.js";
-import { Audit, Numbering } from "../../load/campaigns/harness/deliveries.js";
-import { History } from "../../load/campaigns/harness/history.js";
+import type { ViolationKind } from "../../load/campaigns/harness/campaign.ts";
+import { Audit, Numbering } from "../../load/campaigns/harness/deliveries.ts";
+import { History } from "../../load/campaigns/harness/history.ts";
 
 it.each<[string, 1 | 2, string, ViolationKind[], number]>([
   ["interleaved publishers", 2, "q:0 p:0 q:1 p:1", [], 0],

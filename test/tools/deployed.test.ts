@@ -5,13 +5,13 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { Group, HOST } from "../../load/bench/contestants.js";
-import { Delayer, type Delays } from "../../load/bench/deployed/delays.js";
-import { deployed, judgeLatency, sampleOfDelay } from "../../load/bench/parts/deployed.js";
-import { proofOf } from "../../load/bench/report.js";
-import { at } from "../../load/bench/stores/store.js";
-import { runCommand } from "../../load/lib/commands.js";
-import { freePort } from "../../load/lib/support.js";
+import { Group, HOST } from "../../load/bench/contestants.ts";
+import { Delayer, type Delays } from "../../load/bench/deployed/delays.ts";
+import { deployed, judgeLatency, sampleOfDelay } from "../../load/bench/parts/deployed.ts";
+import { proofOf } from "../../load/bench/report.ts";
+import { at } from "../../load/bench/stores/store.ts";
+import { runCommand } from "../../load/lib/commands.ts";
+import { freePort } from "../../load/lib/support.ts";
 
 async function stage(delays: Delays) {
   const [delayer, group] = [await Delayer.build(delays), new Group()];

@@ -1,6 +1,6 @@
 /** Tests the correctness check of `npm run bench edges`. */
 import { describe, expect, it } from "vitest";
-import { COMMON_TOPIC, DeviceTally, payloadOf, topicOf } from "../../load/bench/edges/devices.js";
+import { COMMON_TOPIC, DeviceTally, payloadOf, topicOf } from "../../load/bench/edges/devices.ts";
 
 describe("DeviceTally", () => {
   it("tells apart messages that are missing, repeated, out of order and meant for another client", () => {

@@ -3,13 +3,13 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { floor, Group } from "../../load/bench/contestants.js";
-import type { FleetArgs, FleetReport } from "../../load/bench/loaders/fleet/main.js";
-import type { Plan, Shape } from "../../load/bench/loaders/fleet/plan.js";
-import { Pool } from "../../load/bench/loaders/fleet/stream-clients.js";
-import { FleetTally } from "../../load/bench/loaders/fleet/tally.js";
-import { withLoader } from "../../load/bench/rounds.js";
-import { needsLinux } from "../support/linux.js";
+import { floor, Group } from "../../load/bench/contestants.ts";
+import type { FleetArgs, FleetReport } from "../../load/bench/loaders/fleet/main.ts";
+import type { Plan, Shape } from "../../load/bench/loaders/fleet/plan.ts";
+import { Pool } from "../../load/bench/loaders/fleet/stream-clients.ts";
+import { FleetTally } from "../../load/bench/loaders/fleet/tally.ts";
+import { withLoader } from "../../load/bench/rounds.ts";
+import { needsLinux } from "../support/linux.ts";
 
 const planOf = (shape: Shape): Plan => ({ shape, publishers: 2, subscribers: 2, rate: 200 });
 

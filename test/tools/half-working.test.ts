@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { blamesHealthy, healthyToRemove, namesVictim } from "../../load/campaigns/half-working/blame.js";
-import { progressOf, type Write } from "../../load/campaigns/half-working/progress.js";
-import type { Problem } from "../../load/campaigns/health/diagnosis.js";
+import { blamesHealthy, healthyToRemove, namesVictim } from "../../load/campaigns/half-working/blame.ts";
+import { progressOf, type Write } from "../../load/campaigns/half-working/progress.ts";
+import type { Problem } from "../../load/campaigns/health/diagnosis.ts";
 
 /** Returns ten seconds of publishes, one every 100 ms at each of two nodes. Each takes 10 ms unless `change` says otherwise. */
 function writes(change: (write: Write) => Partial<Write> | false = () => false): Write[] {

@@ -5,7 +5,7 @@ import {
   doctorComplaint,
   metricComplaint,
   type Problem,
-} from "../../load/campaigns/health/diagnosis.js";
+} from "../../load/campaigns/health/diagnosis.ts";
 
 const hung: Problem = {
   kind: "disk_hung",

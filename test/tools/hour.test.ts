@@ -3,15 +3,15 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { explain, faultsOf } from "../../load/bench/hour/judge.js";
-import { Flow } from "../../load/bench/hour/load/flow.js";
-import { Watch } from "../../load/bench/hour/load/watch.js";
-import { stallIn } from "../../load/bench/hour/node.js";
-import { hourSectionOf, readRun } from "../../load/bench/hour/page.js";
-import { byKind, KIND_NAMES, type Plan, type Run, type Sample } from "../../load/bench/hour/run.js";
-import { Child } from "../../load/lib/children.js";
-import { builtFile } from "../../load/lib/paths.js";
-import { seededRandom, temporaryDirectory } from "../../load/lib/support.js";
+import { explain, faultsOf } from "../../load/bench/hour/judge.ts";
+import { Flow } from "../../load/bench/hour/load/flow.ts";
+import { Watch } from "../../load/bench/hour/load/watch.ts";
+import { stallIn } from "../../load/bench/hour/node.ts";
+import { hourSectionOf, readRun } from "../../load/bench/hour/page.ts";
+import { byKind, KIND_NAMES, type Plan, type Run, type Sample } from "../../load/bench/hour/run.ts";
+import { Child } from "../../load/lib/children.ts";
+import { builtFile } from "../../load/lib/paths.ts";
+import { seededRandom, temporaryDirectory } from "../../load/lib/support.ts";
 
 const PLAN: Plan = {
   ...{ seconds: 3_600, warmUpSeconds: 60, sampleSeconds: 10, cycleSeconds: 20 },

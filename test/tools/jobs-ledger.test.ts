@@ -1,6 +1,6 @@
 /** Tests that the soak test's job checker passes a correct run, and finds each kind of fault. */
 import { expect, it } from "vitest";
-import { type Lease, Ledger, type Note, type Outcome } from "../../load/campaigns/soak/jobs-ledger.js";
+import { type Lease, Ledger, type Note, type Outcome } from "../../load/campaigns/soak/jobs-ledger.ts";
 
 const FAILING = 57;
 const GOOD = Array.from({ length: 60 }, (_, job): Lease => [job, 2]).filter(([job]) => job !== FAILING);

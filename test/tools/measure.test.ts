@@ -1,8 +1,8 @@
 /** Tests that the benchmarks detect lost, duplicated and reordered messages. */
 import { describe, expect, it } from "vitest";
-import { MEASURED_BASE, SequenceTally } from "../../load/bench/clients/sequence.js";
-import { judgePublishes, judgeSamples } from "../../load/bench/parts/http.js";
-import { judgeFanout } from "../../load/bench/parts/mqtt.js";
+import { MEASURED_BASE, SequenceTally } from "../../load/bench/clients/sequence.ts";
+import { judgePublishes, judgeSamples } from "../../load/bench/parts/http.ts";
+import { judgeFanout } from "../../load/bench/parts/mqtt.ts";
 
 describe("SequenceTally", () => {
   it("counts duplicates, detects a different order, and ignores numbers of earlier runs", () => {

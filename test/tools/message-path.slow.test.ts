@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { repositoryRoot } from "../../load/lib/paths.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 /** The count at the time of the last change here. docs/internals/benchmarks.md gives it too. */
 const CALLS = 1_200;

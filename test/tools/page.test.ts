@@ -2,15 +2,15 @@
 
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { fastify, Group } from "../../load/bench/contestants.js";
-import { limitFlags, watchLimit } from "../../load/bench/full-store.js";
-import { atFixedRate } from "../../load/bench/parts/http2.js";
-import { proofOf } from "../../load/bench/report.js";
-import { contest } from "../../load/bench/rounds.js";
-import { askOnce } from "../../load/lib/http-client.js";
-import { noise } from "../../load/lib/noise.js";
-import { makeCertificate, tlsFlags, trusting } from "../../load/lib/tls.js";
-import { needsLinux } from "../support/linux.js";
+import { fastify, Group } from "../../load/bench/contestants.ts";
+import { limitFlags, watchLimit } from "../../load/bench/full-store.ts";
+import { atFixedRate } from "../../load/bench/parts/http2.ts";
+import { proofOf } from "../../load/bench/report.ts";
+import { contest } from "../../load/bench/rounds.ts";
+import { askOnce } from "../../load/lib/http-client.ts";
+import { noise } from "../../load/lib/noise.ts";
+import { makeCertificate, tlsFlags, trusting } from "../../load/lib/tls.ts";
+import { needsLinux } from "../support/linux.ts";
 
 function newGroup(): Group {
   const group = new Group();

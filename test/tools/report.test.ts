@@ -1,9 +1,9 @@
 /** Tests that the benchmarks detect faults, and show them in their reports. */
 import { expect, it } from "vitest";
-import { judgeQos2 } from "../../load/bench/parts/mqtt.js";
-import { isProved, proofOf, type Row, tableOf } from "../../load/bench/report.js";
-import { contest } from "../../load/bench/rounds.js";
-import { judgeAnswers, judgeStored } from "../../load/bench/stores/store.js";
+import { judgeQos2 } from "../../load/bench/parts/mqtt.ts";
+import { isProved, proofOf, type Row, tableOf } from "../../load/bench/report.ts";
+import { contest } from "../../load/bench/rounds.ts";
+import { judgeAnswers, judgeStored } from "../../load/bench/stores/store.ts";
 
 const work = "100 B, window 1";
 const row = (name: string, values: number[], proof = "ok"): Row => ({

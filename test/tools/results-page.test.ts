@@ -1,11 +1,11 @@
 /** Tests how the results page treats overloaded and failed servers. */
 import { expect, it } from "vitest";
-import { PARTS } from "../../load/bench/parts/catalogue.js";
-import type { Row } from "../../load/bench/report.js";
-import { PAGE_FILE, pageFiles } from "../../load/bench/results/page.js";
-import type { Measurement } from "../../load/bench/results/samples.js";
-import { summaryRows } from "../../load/bench/results/section.js";
-import type { Section } from "../../load/bench/rounds.js";
+import { PARTS } from "../../load/bench/parts/catalogue.ts";
+import type { Row } from "../../load/bench/report.ts";
+import { PAGE_FILE, pageFiles } from "../../load/bench/results/page.ts";
+import type { Measurement } from "../../load/bench/results/samples.ts";
+import { summaryRows } from "../../load/bench/results/section.ts";
+import type { Section } from "../../load/bench/rounds.ts";
 
 const CONDITIONS = { commit: "abc", machine: "a machine", rounds: 3, seconds: 20, storeMib: 1024 };
 const SECTION: Section = {

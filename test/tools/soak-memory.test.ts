@@ -1,8 +1,8 @@
 /** Tests that the soak test's memory probe counts all live memory of a process, and no garbage. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { memoryOf, probeArgs } from "../../load/campaigns/soak/memory.js";
-import { Child } from "../../load/lib/children.js";
-import { PATIENCE_MS } from "../support/until.js";
+import { memoryOf, probeArgs } from "../../load/campaigns/soak/memory.ts";
+import { Child } from "../../load/lib/children.ts";
+import { PATIENCE_MS } from "../support/until.ts";
 
 const PROGRAM = `
 const held = [];

@@ -1,12 +1,12 @@
 /** Tests the soak test's checkers. They must pass a correct run, and find gaps, duplicates, reordering and memory growth. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Sample } from "../../load/campaigns/soak/figures.js";
-import { trendOf } from "../../load/campaigns/soak/growth.js";
-import { Register } from "../../load/campaigns/soak/register.js";
-import { payloadOf, RowReader, Rows } from "../../load/campaigns/soak/rows.js";
-import { Timetable } from "../../load/campaigns/soak/timetable.js";
-import { slopeWithin } from "../../load/lib/slope.js";
+import type { Sample } from "../../load/campaigns/soak/figures.ts";
+import { trendOf } from "../../load/campaigns/soak/growth.ts";
+import { Register } from "../../load/campaigns/soak/register.ts";
+import { payloadOf, RowReader, Rows } from "../../load/campaigns/soak/rows.ts";
+import { Timetable } from "../../load/campaigns/soak/timetable.ts";
+import { slopeWithin } from "../../load/lib/slope.ts";
 
 describe("the checker of a retained value, where write 2 succeeded, write 3 was refused, and writes 1 and 4 got no response", () => {
   it.each([

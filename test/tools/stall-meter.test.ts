@@ -1,6 +1,6 @@
 /** Tests StallMeter, which measures the longest time without an acknowledgement, overall and per watched node. */
 import { describe, expect, it } from "vitest";
-import { StallMeter } from "../../load/campaigns/harness/stall-meter.js";
+import { StallMeter } from "../../load/campaigns/harness/stall-meter.ts";
 
 describe("StallMeter", () => {
   it("measures the gaps before the first acknowledgement, between two, and after the last", () => {

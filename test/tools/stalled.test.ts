@@ -1,7 +1,7 @@
 /** Tests what `npm run bench stalled` verifies: messages arrive in order or a gap is reported, and latency does not rise. */
 
 import { describe, expect, it } from "vitest";
-import { isAsFast, Receiver } from "../../load/bench/stalled/receivers.js";
+import { isAsFast, Receiver } from "../../load/bench/stalled/receivers.ts";
 
 it.each([
   [[1, 2, 3], undefined],

@@ -8,7 +8,7 @@ import {
   OPENING_BALANCE,
   type Outcome,
   transferOf,
-} from "../../load/campaigns/soak/bank-audit.js";
+} from "../../load/campaigns/soak/bank-audit.ts";
 
 const entry = (step: Entry["step"], attempt: number): Entry => ({
   step,

@@ -1,8 +1,8 @@
 /** Tests the correctness checks of the failover and house benchmarks. */
 import { expect, it } from "vitest";
-import { judgePayloads, longestGap } from "../../load/bench/parts/failover.js";
-import { mergeRounds } from "../../load/bench/parts/house.js";
-import type { Row } from "../../load/bench/report.js";
+import { judgePayloads, longestGap } from "../../load/bench/parts/failover.ts";
+import { mergeRounds } from "../../load/bench/parts/house.ts";
+import type { Row } from "../../load/bench/report.ts";
 
 it("finds the longest outage when retried messages are acknowledged out of order", () => {
   expect(longestGap([1_000, 1_020, 2_300, 1_900, 1_920])).toBe(880);

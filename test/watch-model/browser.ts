@@ -1,5 +1,5 @@
 /** The globals that the model's clients see: those of Node, or those of tabs that share locks and channels. */
-import type { Clock } from "../../src/base/runtime/clock.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
 
 type Listener = (event: { readonly type: string }) => void;
 interface LockRequest {

@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { build, type Plugin } from "esbuild";
-import { repositoryRoot } from "../../load/lib/paths.js";
-import { type ClientFactory, loadClient } from "../client-model/load-client.js";
-import type { ModelNode } from "./node.js";
+import { repositoryRoot } from "../../load/lib/paths.ts";
+import { type ClientFactory, loadClient } from "../client-model/load-client.ts";
+import type { ModelNode } from "./node.ts";
 
 type Edit = readonly [file: string, right: string, wrong: string];
 

@@ -1,10 +1,10 @@
 /** The model's cluster, with a plain record of what a new reader must get. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
-import type { Command, Envelope, PublishCommand } from "../../src/state-machine/command.js";
-import { immediateWrite } from "../../src/state-machine/transactions/commands.js";
-import { change, deny, grant, revoke, undeny, user } from "../unit/access/changes.js";
-import type { ModelNode, Replicated } from "./node.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.ts";
+import type { Command, Envelope, PublishCommand } from "../../src/state-machine/command.ts";
+import { immediateWrite } from "../../src/state-machine/transactions/commands.ts";
+import { change, deny, grant, revoke, undeny, user } from "../unit/access/changes.ts";
+import type { ModelNode, Replicated } from "./node.ts";
 
 export const READER = "ana";
 export const HOSTS = ["one.test", "two.test"] as const;

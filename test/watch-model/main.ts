@@ -1,8 +1,8 @@
 /** The command line of the model test of `watch`. It exits with 1 if a program breaks a rule. */
 import { parseArgs } from "node:util";
-import { numberOf, runCommand } from "../support/command-line.js";
-import { loadBuilds, PLANTED } from "./builds.js";
-import { violationsOf } from "./model.js";
+import { numberOf, runCommand } from "../support/command-line.ts";
+import { loadBuilds, PLANTED } from "./builds.ts";
+import { violationsOf } from "./model.ts";
 
 const HELP = `npm run watch-model -- [--seed FIRST] [--count N] [--trace] [--plant ${Object.keys(PLANTED).join("|")}]\n`;
 const EXAMPLES = 5;

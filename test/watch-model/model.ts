@@ -11,13 +11,13 @@
  */
 import { setImmediate as microtasksDone } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import type { Jangada, WatchedValues } from "../../clients/js/src/index.js";
-import { seededRandom } from "../../load/lib/support.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { Browser } from "./browser.js";
-import type { Builds } from "./builds.js";
-import { Cluster, HOSTS, READER } from "./cluster.js";
-import { Network } from "./network.js";
+import type { Jangada, WatchedValues } from "../../clients/js/src/index.ts";
+import { seededRandom } from "../../load/lib/support.ts";
+import { ManualClock } from "../support/manual-clock.ts";
+import { Browser } from "./browser.ts";
+import type { Builds } from "./builds.ts";
+import { Cluster, HOSTS, READER } from "./cluster.ts";
+import { Network } from "./network.ts";
 
 const CITIES = ["lisbon", "porto"];
 const FILTERS = ["+/+", "+/+", "lisbon/+", "+/1", "porto/2", "pair/+"];

@@ -1,6 +1,6 @@
 /** The connections between the model's clients and its nodes. */
-import type { Clock } from "../../src/base/runtime/clock.js";
-import type { ModelNode } from "./node.js";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import type { ModelNode } from "./node.ts";
 
 interface Init {
   readonly method: string;

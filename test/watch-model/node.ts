@@ -4,27 +4,27 @@
  */
 import { EventEmitter } from "node:events";
 import { Writable } from "node:stream";
-import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.js";
-import { JangadaError } from "../../src/base/errors.js";
-import { BufferPool } from "../../src/base/limits/buffer-pool.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
-import { silentLogger } from "../../src/base/runtime/logger.js";
-import { Guard } from "../../src/protocols/http/access/guard.js";
-import { problemOfError } from "../../src/protocols/http/problem.js";
-import type { RouteContext } from "../../src/protocols/http/routes/route.js";
-import { openSharedStreams } from "../../src/protocols/http/routes/shared-streams.js";
-import { openStream } from "../../src/protocols/http/routes/stream-opening.js";
-import { createStreamFormats } from "../../src/protocols/http/stream/stream-formats.js";
-import { EventStreams } from "../../src/protocols/http/stream/streams.js";
-import { AccessEvents } from "../../src/replica/client-events.js";
-import { LocalBroker } from "../../src/replica/local-broker.js";
-import { EventIds } from "../../src/replica/reading/event-id.js";
-import { Meters } from "../../src/services/overview/statistics/meters.js";
-import { Gate } from "../../src/services/security/gate.js";
-import type { Envelope } from "../../src/state-machine/command.js";
-import { Machine } from "../../src/state-machine/machine.js";
-import { admissionOf } from "../support/admission.js";
-import { buffersOf } from "../support/buffers.js";
+import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.ts";
+import { JangadaError } from "../../src/base/errors.ts";
+import { BufferPool } from "../../src/base/limits/buffer-pool.ts";
+import type { Clock } from "../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../src/base/runtime/logger.ts";
+import { Guard } from "../../src/protocols/http/access/guard.ts";
+import { problemOfError } from "../../src/protocols/http/problem.ts";
+import type { RouteContext } from "../../src/protocols/http/routes/route.ts";
+import { openSharedStreams } from "../../src/protocols/http/routes/shared-streams.ts";
+import { openStream } from "../../src/protocols/http/routes/stream-opening.ts";
+import { createStreamFormats } from "../../src/protocols/http/stream/stream-formats.ts";
+import { EventStreams } from "../../src/protocols/http/stream/streams.ts";
+import { AccessEvents } from "../../src/replica/client-events.ts";
+import { LocalBroker } from "../../src/replica/local-broker.ts";
+import { EventIds } from "../../src/replica/reading/event-id.ts";
+import { Meters } from "../../src/services/overview/statistics/meters.ts";
+import { Gate } from "../../src/services/security/gate.ts";
+import type { Envelope } from "../../src/state-machine/command.ts";
+import { Machine } from "../../src/state-machine/machine.ts";
+import { admissionOf } from "../support/admission.ts";
+import { buffersOf } from "../support/buffers.ts";
 
 /** What the nodes share. */
 export interface Replicated {

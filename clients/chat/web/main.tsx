@@ -4,11 +4,11 @@
  */
 import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Account, LoginGate } from "../../dashboard/src/login.js";
-import { Notice } from "../../dashboard/src/notice.js";
-import { useAuthentication } from "../../dashboard/src/use-authentication.js";
-import { messageOf } from "../../dashboard/src/use-polled.js";
-import { useRoom } from "./use-room.js";
+import { Account, LoginGate } from "../../dashboard/src/login.tsx";
+import { Notice } from "../../dashboard/src/notice.tsx";
+import { useAuthentication } from "../../dashboard/src/use-authentication.ts";
+import { messageOf } from "../../dashboard/src/use-polled.ts";
+import { useRoom } from "./use-room.ts";
 
 const NAME_KEY = "jangada chat name";
 /** The pattern for a display name. A name must be a single topic level, as in `jangada chat`. */

@@ -2,9 +2,9 @@
 
 import { JangadaError, type Presence } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
-import { jangada } from "../../dashboard/src/api.js";
-import { refreshIdentity } from "../../dashboard/src/use-authentication.js";
-import { messageOf } from "../../dashboard/src/use-polled.js";
+import { jangada } from "../../dashboard/src/api.ts";
+import { refreshIdentity } from "../../dashboard/src/use-authentication.ts";
+import { messageOf } from "../../dashboard/src/use-polled.ts";
 import {
   type ChatMessage,
   DuplicateFilter,
@@ -14,7 +14,7 @@ import {
   People,
   parseChatMessage,
   saidTopic,
-} from "../protocol.js";
+} from "../protocol.ts";
 
 const MESSAGES_MAX = 500;
 

@@ -1,9 +1,9 @@
 /** A client for the node's administrative routes that `@jangada/client` does not cover. */
 
 import { Jangada, JangadaError } from "@jangada/client";
-import type * as Api from "../../js/src/wire.js";
-import type { MqttEndpoint } from "./command-lines.js";
-import { NO_RESPONSE } from "./wording.js";
+import type * as Api from "../../js/src/wire.ts";
+import type { MqttEndpoint } from "./command-lines.ts";
+import { NO_RESPONSE } from "./wording.ts";
 
 /** The node's base URL. It is derived from the page's URL, because a reverse proxy may add a path prefix. */
 export const HOME = new URL(".", document.baseURI);

@@ -3,14 +3,14 @@
  * They show roles, lag and statistics, and have a button to transfer leadership.
  */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import { type CatchUp, type ClusterStatus, type Edge, type Member, node } from "./api.js";
-import { ageOf, formatRate } from "./columns.js";
-import { type Column, columnsFor, Grid } from "./grid.js";
-import { Name } from "./name.js";
-import { useRunAction } from "./notice.js";
-import type { Point, Report } from "./overview/use-report.js";
-import { usePolled } from "./use-polled.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import { type CatchUp, type ClusterStatus, type Edge, type Member, node } from "./api.ts";
+import { ageOf, formatRate } from "./columns.tsx";
+import { type Column, columnsFor, Grid } from "./grid.tsx";
+import { Name } from "./name.tsx";
+import { useRunAction } from "./notice.tsx";
+import type { Point, Report } from "./overview/use-report.ts";
+import { usePolled } from "./use-polled.ts";
 
 /**
  * The current statistics (`now`) and software build of each node. `now` is `null` for a node that did not

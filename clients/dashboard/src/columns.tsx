@@ -1,10 +1,10 @@
 /** Table columns shared by the Cluster tab's rankings and the full client and topic lists. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import type { Lagging, Rates } from "./api.js";
-import type { Column } from "./grid.js";
-import { Name } from "./name.js";
-import { hashOf } from "./route.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import type { Lagging, Rates } from "./api.ts";
+import type { Column } from "./grid.tsx";
+import { Name } from "./name.tsx";
+import { hashOf } from "./route.ts";
 
 /** Formats a rate, with decimals only if it is below 10. */
 export const formatRate = (rate: number): string => formatNumber(rate < 10 ? rate : Math.round(rate));

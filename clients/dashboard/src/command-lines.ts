@@ -3,8 +3,8 @@
  * copy.
  */
 
-import { quoted } from "../../../common/format.js";
-import type { Node } from "../../js/src/wire.js";
+import { quoted } from "../../../common/format.ts";
+import type { Node } from "../../js/src/wire.ts";
 
 export interface CommandLine {
   readonly what: string;

@@ -3,9 +3,9 @@
  * button.
  */
 import type { VNode } from "preact";
-import type { CommandLine } from "./command-lines.js";
-import { useRunAction } from "./notice.js";
-import { Prose } from "./prose.js";
+import type { CommandLine } from "./command-lines.ts";
+import { useRunAction } from "./notice.tsx";
+import { Prose } from "./prose.tsx";
 
 /**
  * The maximum number of characters displayed for a command. Rendering a large payload on every keystroke

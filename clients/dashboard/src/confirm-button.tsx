@@ -1,10 +1,10 @@
 /** A button that asks for confirmation before an irreversible action. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Dialog } from "./dialog.js";
-import { Prose } from "./prose.js";
-import { countRemovals, lossText } from "./removals.js";
-import { messageOf } from "./use-polled.js";
+import { Dialog } from "./dialog.tsx";
+import { Prose } from "./prose.tsx";
+import { countRemovals, lossText } from "./removals.ts";
+import { messageOf } from "./use-polled.ts";
 
 interface ConfirmButtonProps {
   readonly label: string;

@@ -1,11 +1,11 @@
 /** Modal dialogs. They are mounted only while open, because a table can have a dialog for every row. */
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { copy } from "./commands.js";
-import { noteAction } from "./double-click.js";
-import { Form, type FormProps } from "./form.js";
-import { Prose } from "./prose.js";
-import { messageOf } from "./use-polled.js";
+import { copy } from "./commands.tsx";
+import { noteAction } from "./double-click.ts";
+import { Form, type FormProps } from "./form.tsx";
+import { Prose } from "./prose.tsx";
+import { messageOf } from "./use-polled.ts";
 
 interface DialogProps {
   readonly title: string;

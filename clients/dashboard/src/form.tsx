@@ -4,10 +4,10 @@
  */
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { noteAction } from "./double-click.js";
-import { Prose } from "./prose.js";
-import { messageOf } from "./use-polled.js";
-import { withFieldLabel } from "./wording.js";
+import { noteAction } from "./double-click.ts";
+import { Prose } from "./prose.tsx";
+import { messageOf } from "./use-polled.ts";
+import { withFieldLabel } from "./wording.ts";
 
 /** Returns the value of the named form field, or "" for an unchecked checkbox. */
 export type Values = (name: string) => string;

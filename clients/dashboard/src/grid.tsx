@@ -4,7 +4,7 @@
  */
 import type { ComponentChildren, RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { hashOf, type View } from "./route.js";
+import { hashOf, type View } from "./route.ts";
 
 export interface Column<Row> {
   readonly name: string;

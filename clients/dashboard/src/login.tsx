@@ -1,11 +1,11 @@
 /** The login form and the header's account controls, shared by the dashboard and the chat. */
 import type { Identity } from "@jangada/client";
 import { Fragment, type VNode } from "preact";
-import { jangada } from "./api.js";
-import { Field, Form } from "./form.js";
-import { useRunAction } from "./notice.js";
-import { needsLogin } from "./permissions.js";
-import type { AuthenticationState } from "./use-authentication.js";
+import { jangada } from "./api.ts";
+import { Field, Form } from "./form.tsx";
+import { useRunAction } from "./notice.tsx";
+import { needsLogin } from "./permissions.ts";
+import type { AuthenticationState } from "./use-authentication.ts";
 
 interface AccountProps {
   readonly auth: AuthenticationState;

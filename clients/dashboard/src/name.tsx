@@ -1,7 +1,7 @@
 /** A component that fits a name of any length on one line. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { CopyDialog } from "./dialog.js";
+import { CopyDialog } from "./dialog.tsx";
 
 /** The length in characters up to which a name is never truncated. It fits an IPv4 address with its port. */
 const SHORT_MAX = 21;

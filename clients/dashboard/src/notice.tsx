@@ -4,10 +4,10 @@
  */
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { ignoreRepeatedClicks, noteAction } from "./double-click.js";
-import { Prose } from "./prose.js";
-import { Unchanged } from "./unchanged.js";
-import { messageOf, untilVisible } from "./use-polled.js";
+import { ignoreRepeatedClicks, noteAction } from "./double-click.ts";
+import { Prose } from "./prose.tsx";
+import { Unchanged } from "./unchanged.ts";
+import { messageOf, untilVisible } from "./use-polled.ts";
 
 interface StatusMessage {
   readonly text: string;

@@ -2,7 +2,7 @@
  * Pure functions for a chart's fixed period, in the calendar of the browser's time zone. The URL has it as
  * `2025`, `2025-03`, `2025-03-14`, a first and last day joined by `..`, or two UTC times joined by `..`.
  */
-import { formatClock } from "./time-of-day.js";
+import { formatClock } from "./time-of-day.ts";
 
 /** A stretch of time that includes `sinceMs` and excludes `endMs`. */
 export interface Span {

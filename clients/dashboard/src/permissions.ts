@@ -3,7 +3,7 @@
  * enforces the permissions.
  */
 import type { Identity } from "@jangada/client";
-import type { View } from "./route.js";
+import type { View } from "./route.ts";
 
 export const mayManage = ({ open, admin }: Identity): boolean => open || admin;
 

@@ -2,9 +2,9 @@
  * Pure functions that encode and decode pins. A pin is a string that describes a chart, in the URL and in
  * storage.
  */
-import { WHOLE } from "../../../common/fields.js";
-import { factorText } from "./factor.js";
-import { type CalendarUnit, calendarUnitNamed } from "./periods.js";
+import { WHOLE } from "../../../common/fields.ts";
+import { factorText } from "./factor.ts";
+import { type CalendarUnit, calendarUnitNamed } from "./periods.ts";
 
 /**
  * The maximum number of pinned charts. Each chart polls the node, and the list can come from an untrusted

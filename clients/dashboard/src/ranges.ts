@@ -2,7 +2,7 @@
  * The selectable time ranges of charts, and pure functions that compute the aggregation step and the shared
  * time axis.
  */
-import { type CalendarUnit, parsePeriod, type Span } from "./periods.js";
+import { type CalendarUnit, parsePeriod, type Span } from "./periods.ts";
 
 const SECOND = 1_000;
 const MINUTE = 60_000;

@@ -1,7 +1,7 @@
 /** Asks the node what an action would remove, and words the answer for a confirmation. */
-import { formatCount, formatNumber } from "../../../common/format.js";
-import { type Removals, removalsText, removesAny } from "../../../common/removals.js";
-import { request } from "./api.js";
+import { formatCount, formatNumber } from "../../../common/format.ts";
+import { type Removals, removalsText, removesAny } from "../../../common/removals.ts";
+import { request } from "./api.ts";
 
 /** The timeout for a count. It is long because the node may scan all its files. */
 const COUNT_MS_MAX = 120_000;

@@ -1,9 +1,9 @@
 /** Describes a topic's retention in words: its limits, and where they were configured. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import type { RetentionInForce } from "../../js/src/wire.js";
-import { DAY_MS } from "./periods.js";
-import { hashOf } from "./route.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import type { RetentionInForce } from "../../js/src/wire.ts";
+import { DAY_MS } from "./periods.ts";
+import { hashOf } from "./route.ts";
 
 /** Formats a retention age, in years if it is a whole number of them with or without leap days. */
 function formatAge(ageMs: number): string {

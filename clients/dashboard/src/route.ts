@@ -3,8 +3,8 @@
  * survives a reload and can be shared.
  */
 
-import { pinsIn } from "./pins.js";
-import { isRange, type Range } from "./ranges.js";
+import { pinsIn } from "./pins.ts";
+import { isRange, type Range } from "./ranges.ts";
 
 export const VIEWS = [
   "topics",

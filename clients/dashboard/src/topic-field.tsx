@@ -1,9 +1,9 @@
 /** A form field for a topic or filter, which suggests the existing topics that begin with what is typed. */
 import type { VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
-import type { TopicPage } from "../../js/src/wire.js";
-import { read } from "./api.js";
-import { Field, type FieldProps } from "./form.js";
+import type { TopicPage } from "../../js/src/wire.ts";
+import { read } from "./api.ts";
+import { Field, type FieldProps } from "./form.tsx";
 
 const SUGGESTIONS_MAX = 50;
 /** How long the user must stop typing before suggestions are requested. */

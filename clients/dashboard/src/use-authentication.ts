@@ -4,9 +4,9 @@
  */
 import { type Identity, onLoginChange } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
-import { jangada } from "./api.js";
-import { needsLogin } from "./permissions.js";
-import { messageOf, untilVisible } from "./use-polled.js";
+import { jangada } from "./api.ts";
+import { needsLogin } from "./permissions.ts";
+import { messageOf, untilVisible } from "./use-polled.ts";
 
 interface State {
   /** The current user and their permissions, or `null` until the first response arrives. */

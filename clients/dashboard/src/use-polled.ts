@@ -1,8 +1,8 @@
 /** A hook that polls while the page is visible, and returns the latest result and error. */
 import { JangadaError } from "@jangada/client";
 import { useCallback, useEffect, useState } from "preact/hooks";
-import { isAnswer, useMarkOutdated } from "./outdated.js";
-import { inPageWords } from "./wording.js";
+import { isAnswer, useMarkOutdated } from "./outdated.ts";
+import { inPageWords } from "./wording.ts";
 
 /** The longest wait after an unanswered request, so that the page does not stay dimmed after an outage. */
 const RETRY_MS_MAX = 3_000;

@@ -1,6 +1,6 @@
 /** The props that every view receives, and a helper with which a view updates the URL. */
 import type { Identity } from "@jangada/client";
-import type { Route } from "./route.js";
+import type { Route } from "./route.ts";
 
 export interface ViewProps {
   readonly route: Route;

@@ -1,20 +1,20 @@
 /** The part of the class `Jangada` that manages the cluster. */
 
-import { Access, Grants, Issuers, Limits } from "./administration/access.js";
-import { Alarms } from "./administration/alarms.js";
-import { Consumers } from "./administration/consumers.js";
-import { DelayedMessages } from "./administration/delayed-messages.js";
-import { DenyRules } from "./administration/deny-rules.js";
-import { Imports } from "./administration/imports.js";
-import { RetentionRules } from "./administration/retention.js";
-import { Revocations } from "./administration/revocations.js";
-import { Schemas } from "./administration/schemas.js";
-import { Shares } from "./administration/shares.js";
-import { Topics } from "./administration/topics.js";
-import { type Trace, type TraceOptions, trace } from "./administration/trace.js";
-import { Users } from "./administration/users.js";
-import type { ClientParts } from "./client-parts.js";
-import type { Calls } from "./requests/calls.js";
+import { Access, Grants, Issuers, Limits } from "./administration/access.ts";
+import { Alarms } from "./administration/alarms.ts";
+import { Consumers } from "./administration/consumers.ts";
+import { DelayedMessages } from "./administration/delayed-messages.ts";
+import { DenyRules } from "./administration/deny-rules.ts";
+import { Imports } from "./administration/imports.ts";
+import { RetentionRules } from "./administration/retention.ts";
+import { Revocations } from "./administration/revocations.ts";
+import { Schemas } from "./administration/schemas.ts";
+import { Shares } from "./administration/shares.ts";
+import { Topics } from "./administration/topics.ts";
+import { type Trace, type TraceOptions, trace } from "./administration/trace.ts";
+import { Users } from "./administration/users.ts";
+import type { ClientParts } from "./client-parts.ts";
+import type { Calls } from "./requests/calls.ts";
 
 export class ClientManagement {
   /** Lists, creates, updates and deletes topics. */

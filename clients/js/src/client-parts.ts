@@ -1,19 +1,19 @@
 /** Creates the objects that do the work of a client, and decides which of them a view shares with its client. */
 
-import { Lifetime } from "./base/lifetime.js";
-import { RequestLocal } from "./base/request-local.js";
-import { page } from "./browser/page.js";
-import { Callers } from "./credentials/callers.js";
-import { type Credentials, checkedCredentials } from "./credentials/credentials.js";
-import { checkedTopics, type TopicDeclaration } from "./messages/schema.js";
-import { ContentionBackoff } from "./publishing/contention-backoff.js";
-import { Publisher } from "./publishing/publisher.js";
-import { Calls } from "./requests/calls.js";
-import { Nodes } from "./requests/nodes.js";
-import { Replies } from "./subscribing/replies.js";
-import { Subscriptions } from "./subscriptions.js";
-import { WriteQueue } from "./writes/write-queue.js";
-import { Writer } from "./writes/writer.js";
+import { Lifetime } from "./base/lifetime.ts";
+import { RequestLocal } from "./base/request-local.ts";
+import { page } from "./browser/page.ts";
+import { Callers } from "./credentials/callers.ts";
+import { type Credentials, checkedCredentials } from "./credentials/credentials.ts";
+import { checkedTopics, type TopicDeclaration } from "./messages/schema.ts";
+import { ContentionBackoff } from "./publishing/contention-backoff.ts";
+import { Publisher } from "./publishing/publisher.ts";
+import { Calls } from "./requests/calls.ts";
+import { Nodes } from "./requests/nodes.ts";
+import { Replies } from "./subscribing/replies.ts";
+import { Subscriptions } from "./subscriptions.ts";
+import { WriteQueue } from "./writes/write-queue.ts";
+import { Writer } from "./writes/writer.ts";
 
 export interface ClientParts {
   readonly nodes: Nodes;

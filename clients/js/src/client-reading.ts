@@ -1,14 +1,14 @@
 /** The part of the class `Jangada` that receives messages: subscriptions, history, jobs and requests. */
 
-import { warnOfMisuse } from "./base/warnings.js";
-import { ClientManagement } from "./client-management.js";
-import type { ClientParts } from "./client-parts.js";
+import { warnOfMisuse } from "./base/warnings.ts";
+import { ClientManagement } from "./client-management.ts";
+import type { ClientParts } from "./client-parts.ts";
 import {
   type HistoryOptions,
   historyMessages,
   type RetainedOptions,
   retainedMessages,
-} from "./history/history.js";
+} from "./history/history.ts";
 import {
   askList,
   askSeries,
@@ -16,10 +16,10 @@ import {
   type SeriesList,
   type SeriesListOptions,
   type SeriesOptions,
-} from "./history/series.js";
-import { type ConsumeOptions, consume, consumeBatches, type Job, type Worker } from "./jobs/consume.js";
-import type { NamesIn, Received } from "./messages/declared-types.js";
-import type { TopicMessage } from "./messages/message.js";
+} from "./history/series.ts";
+import { type ConsumeOptions, consume, consumeBatches, type Job, type Worker } from "./jobs/consume.ts";
+import type { NamesIn, Received } from "./messages/declared-types.ts";
+import type { TopicMessage } from "./messages/message.ts";
 import {
   type AnySchema,
   type Checked,
@@ -34,12 +34,12 @@ import {
   type TopicDeclaration,
   type WithSchema,
   type Written,
-} from "./messages/schema.js";
-import type { Payload } from "./publishing/publishing.js";
-import type { RequestSchemas } from "./publishing/requesting.js";
-import { readRetained } from "./publishing/values.js";
-import { type PositionOptions, position } from "./subscribing/position.js";
-import type { Presence } from "./subscribing/presences.js";
+} from "./messages/schema.ts";
+import type { Payload } from "./publishing/publishing.ts";
+import type { RequestSchemas } from "./publishing/requesting.ts";
+import { readRetained } from "./publishing/values.ts";
+import { type PositionOptions, position } from "./subscribing/position.ts";
+import type { Presence } from "./subscribing/presences.ts";
 import {
   type ReplyOptions,
   type RequestHandler,
@@ -47,13 +47,13 @@ import {
   type RespondOptions,
   respond,
   warnOfMissedRequests,
-} from "./subscribing/responding.js";
-import type { Subscribed } from "./subscribing/stream-target.js";
-import type { SubscribeOptions } from "./subscribing/subscribing.js";
-import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
-import type { PresencesOptions } from "./subscriptions.js";
-import type { WatchOptions } from "./watching/watch.js";
-import type { Watched, WatchedValues } from "./watching/watched-values.js";
+} from "./subscribing/responding.ts";
+import type { Subscribed } from "./subscribing/stream-target.ts";
+import type { SubscribeOptions } from "./subscribing/subscribing.ts";
+import { type PendingSubscription, subscription } from "./subscribing/subscription.ts";
+import type { PresencesOptions } from "./subscriptions.ts";
+import type { WatchOptions } from "./watching/watch.ts";
+import type { Watched, WatchedValues } from "./watching/watched-values.ts";
 
 export class ClientReading<Declared extends TopicDeclaration> extends ClientManagement {
   readonly #parts: ClientParts;

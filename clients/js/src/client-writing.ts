@@ -1,10 +1,10 @@
 /** The part of the class `Jangada` that publishes messages and changes retained values. */
 
-import { JangadaError, withUnknownOutcome } from "./base/errors.js";
-import type { ClientParts } from "./client-parts.js";
-import { ClientReading } from "./client-reading.js";
-import type { AnyTopics, FiltersOf, Received, ValueFor } from "./messages/declared-types.js";
-import { TopicMessage } from "./messages/message.js";
+import { JangadaError, withUnknownOutcome } from "./base/errors.ts";
+import type { ClientParts } from "./client-parts.ts";
+import { ClientReading } from "./client-reading.ts";
+import type { AnyTopics, FiltersOf, Received, ValueFor } from "./messages/declared-types.ts";
+import { TopicMessage } from "./messages/message.ts";
 import {
   type AnySchema,
   checked,
@@ -17,16 +17,16 @@ import {
   type TopicDeclaration,
   type WithSchema,
   type Written,
-} from "./messages/schema.js";
+} from "./messages/schema.ts";
 import {
   type DeclaredMessages,
   type IfDeclared,
   type MergePatch,
   type PayloadOf,
   withDeclared,
-} from "./publishing/declared-writes.js";
-import type { Delayed, DelayOptions, NoDelay } from "./publishing/delays.js";
-import type { AnyBatch } from "./publishing/publisher.js";
+} from "./publishing/declared-writes.ts";
+import type { Delayed, DelayOptions, NoDelay } from "./publishing/delays.ts";
+import type { AnyBatch } from "./publishing/publisher.ts";
 import {
   type BatchOptions,
   CALL_OPTIONS,
@@ -36,21 +36,21 @@ import {
   type Published,
   type PublishedBatch,
   type PublishOptions,
-} from "./publishing/publishing.js";
+} from "./publishing/publishing.ts";
 import {
   REQUEST_OPTIONS,
   type Reply,
   type RequestOptions,
   type RequestSchemas,
   request,
-} from "./publishing/requesting.js";
+} from "./publishing/requesting.ts";
 import {
   type AnyPublish,
   type Committed,
   type Conditional,
   PUBLISH_OPTIONS,
   type Transaction,
-} from "./publishing/transactions.js";
+} from "./publishing/transactions.ts";
 import {
   type Change,
   PATCH_OPTIONS,
@@ -60,9 +60,9 @@ import {
   type Updated,
   type UpdateOptions,
   update,
-} from "./publishing/values.js";
-import { type Cancellable, signalOf } from "./requests/managing.js";
-import { AFTER_EARLIER } from "./writes/writer.js";
+} from "./publishing/values.ts";
+import { type Cancellable, signalOf } from "./requests/managing.ts";
+import { AFTER_EARLIER } from "./writes/writer.ts";
 
 export class ClientWriting<Declared extends TopicDeclaration> extends ClientReading<Declared> {
   readonly #parts: ClientParts;

@@ -4,18 +4,18 @@
  * inherits its other methods from one class for each job: writing, reading and management.
  */
 
-import { type Identity, identityAt, logIn, logOut } from "./authentication/login.js";
-import { createTicket, TICKET_OPTIONS, type Ticket, type TicketOptions } from "./authentication/tickets.js";
-import type { CloseOptions } from "./base/lifetime.js";
-import { refuse } from "./base/options.js";
-import { watchUnload } from "./browser/page-unload.js";
-import { type ClientParts, partsOf } from "./client-parts.js";
-import { ClientWriting } from "./client-writing.js";
-import type { Credentials, Token } from "./credentials/credentials.js";
-import type { AnyTopics } from "./messages/declared-types.js";
-import type { TopicDeclaration } from "./messages/schema.js";
-import { CANCELLABLE, type Cancellable } from "./requests/managing.js";
-import { attachRawStreams } from "./subscribing/raw-streams.js";
+import { type Identity, identityAt, logIn, logOut } from "./authentication/login.ts";
+import { createTicket, TICKET_OPTIONS, type Ticket, type TicketOptions } from "./authentication/tickets.ts";
+import type { CloseOptions } from "./base/lifetime.ts";
+import { refuse } from "./base/options.ts";
+import { watchUnload } from "./browser/page-unload.ts";
+import { type ClientParts, partsOf } from "./client-parts.ts";
+import { ClientWriting } from "./client-writing.ts";
+import type { Credentials, Token } from "./credentials/credentials.ts";
+import type { AnyTopics } from "./messages/declared-types.ts";
+import type { TopicDeclaration } from "./messages/schema.ts";
+import { CANCELLABLE, type Cancellable } from "./requests/managing.ts";
+import { attachRawStreams } from "./subscribing/raw-streams.ts";
 
 /**
  * The client's credentials and declared topics. In a browser, a client without a token or password uses the session

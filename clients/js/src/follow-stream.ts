@@ -2,20 +2,20 @@
  * The entry point of `jangada/follow`, which reads any Server-Sent Events URL and reconnects where an
  * `EventSource` gives up. The build bundles it with the parts of the client that it uses into one file.
  */
-import { isRevoked, JangadaError } from "./base/errors.js";
-import { pause } from "./base/retry.js";
-import { describeThrown, errorStatusOf } from "./base/thrown-status.js";
-import { warn } from "./base/warnings.js";
-import { page } from "./browser/page.js";
-import { Exchange, RESPONSE_MS_MAX } from "./requests/exchange.js";
-import { eventParser } from "./streams/event-parser.js";
-import { type ConnectionState, reconnectDelayMs } from "./streams/follow.js";
-import { activePeriods } from "./streams/page-lifecycle.js";
-import { acceptedStreamTypes, SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "./streams/read-stream.js";
+import { isRevoked, JangadaError } from "./base/errors.ts";
+import { pause } from "./base/retry.ts";
+import { describeThrown, errorStatusOf } from "./base/thrown-status.ts";
+import { warn } from "./base/warnings.ts";
+import { page } from "./browser/page.ts";
+import { Exchange, RESPONSE_MS_MAX } from "./requests/exchange.ts";
+import { eventParser } from "./streams/event-parser.ts";
+import { type ConnectionState, reconnectDelayMs } from "./streams/follow.ts";
+import { activePeriods } from "./streams/page-lifecycle.ts";
+import { acceptedStreamTypes, SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "./streams/read-stream.ts";
 
-export type { JangadaError } from "./base/errors.js";
-export type { MessageRecord, Publisher } from "./messages/message.js";
-export type { ConnectionState } from "./streams/follow.js";
+export type { JangadaError } from "./base/errors.ts";
+export type { MessageRecord, Publisher } from "./messages/message.ts";
+export type { ConnectionState } from "./streams/follow.ts";
 
 /**
  * The URL of a stream, or a function that returns one, such as a new ticket. The function is called again

@@ -18,7 +18,7 @@ export type {
   Right,
   UserLimits,
   WhyOptions,
-} from "./administration/access.js";
+} from "./administration/access.ts";
 export type {
   Alarm,
   AlarmChange,
@@ -29,7 +29,7 @@ export type {
   AlarmTopic,
   ListAlarmOptions,
   SetAlarmOptions,
-} from "./administration/alarms.js";
+} from "./administration/alarms.ts";
 export type {
   BridgeMapping,
   Consumer,
@@ -38,22 +38,22 @@ export type {
   FailedJob,
   WebhookTest,
   WebhookTestResult,
-} from "./administration/consumer-types.js";
-export type { Consumers } from "./administration/consumers.js";
+} from "./administration/consumer-types.ts";
+export type { Consumers } from "./administration/consumers.ts";
 export type {
   ClearedMessages,
   DelayedMessages,
   DelayedSelection,
   WaitingMessage,
-} from "./administration/delayed-messages.js";
-export type { AddedDenyRules, DenyRule, DenyRules } from "./administration/deny-rules.js";
+} from "./administration/delayed-messages.ts";
+export type { AddedDenyRules, DenyRule, DenyRules } from "./administration/deny-rules.ts";
 export type {
   ImportedReading,
   ImportedTopic,
   ImportOptions,
   ImportResult,
   Imports,
-} from "./administration/imports.js";
+} from "./administration/imports.ts";
 export type {
   ListedRule,
   RetentionInForce,
@@ -64,15 +64,15 @@ export type {
   RuleChange,
   RuleChangeOptions,
   RuleList,
-} from "./administration/retention.js";
-export type { NewRevocation, Revocation, Revocations, RevokedTokens } from "./administration/revocations.js";
+} from "./administration/retention.ts";
+export type { NewRevocation, Revocation, Revocations, RevokedTokens } from "./administration/revocations.ts";
 export type {
   SchemaChange,
   SchemaSource,
   Schemas,
   SchemaTrial,
   TopicSchema,
-} from "./administration/schemas.js";
+} from "./administration/schemas.ts";
 export type {
   Group,
   GroupChange,
@@ -81,7 +81,7 @@ export type {
   ShareChange,
   ShareSettings,
   Shares,
-} from "./administration/shares.js";
+} from "./administration/shares.ts";
 export type {
   DeletedTopics,
   Retention,
@@ -89,29 +89,29 @@ export type {
   Topic,
   TopicSort,
   Topics,
-} from "./administration/topics.js";
-export type { Trace, TraceOptions } from "./administration/trace.js";
-export type { ChangedUser, User, UserChange, UserSettings, Users } from "./administration/users.js";
-export type { Identity } from "./authentication/login.js";
-export type { Ticket, TicketOptions, TicketSource } from "./authentication/tickets.js";
-export { type ClientErrorCode, type ErrorCode, JangadaError, type SchemaIssue } from "./base/errors.js";
-export type { CloseOptions } from "./base/lifetime.js";
+} from "./administration/topics.ts";
+export type { Trace, TraceOptions } from "./administration/trace.ts";
+export type { ChangedUser, User, UserChange, UserSettings, Users } from "./administration/users.ts";
+export type { Identity } from "./authentication/login.ts";
+export type { Ticket, TicketOptions, TicketSource } from "./authentication/tickets.ts";
+export { type ClientErrorCode, type ErrorCode, JangadaError, type SchemaIssue } from "./base/errors.ts";
+export type { CloseOptions } from "./base/lifetime.ts";
 export {
   type ClientOptions,
   Jangada,
-} from "./client.js";
-export type { Fetch, Token } from "./credentials/credentials.js";
-export type { HistoryOptions, RetainedOptions } from "./history/history.js";
-export type { Series, SeriesList, SeriesListOptions, SeriesOptions, SeriesPoint } from "./history/series.js";
-export type { ConsumeOptions, DoneOptions, Job, RetryOptions } from "./jobs/consume.js";
-export type { AnyTopics, Received } from "./messages/declared-types.js";
-export { defineTopics } from "./messages/define-topics.js";
+} from "./client.ts";
+export type { Fetch, Token } from "./credentials/credentials.ts";
+export type { HistoryOptions, RetainedOptions } from "./history/history.ts";
+export type { Series, SeriesList, SeriesListOptions, SeriesOptions, SeriesPoint } from "./history/series.ts";
+export type { ConsumeOptions, DoneOptions, Job, RetryOptions } from "./jobs/consume.ts";
+export type { AnyTopics, Received } from "./messages/declared-types.ts";
+export { defineTopics } from "./messages/define-topics.ts";
 export {
   type MessageRecord,
   type Publisher,
   type PublisherOptions,
   TopicMessage,
-} from "./messages/message.js";
+} from "./messages/message.ts";
 export type {
   Checked,
   InputOf,
@@ -120,10 +120,10 @@ export type {
   OutputOf,
   Schema,
   TopicDeclaration,
-} from "./messages/schema.js";
-export { topic } from "./messages/topic.js";
-export type { PayloadOf } from "./publishing/declared-writes.js";
-export type { Delayed, DelayOptions } from "./publishing/delays.js";
+} from "./messages/schema.ts";
+export { topic } from "./messages/topic.ts";
+export type { PayloadOf } from "./publishing/declared-writes.ts";
+export type { Delayed, DelayOptions } from "./publishing/delays.ts";
 export type {
   BatchOptions,
   CallOptions,
@@ -131,28 +131,28 @@ export type {
   Published,
   PublishedBatch,
   PublishOptions,
-} from "./publishing/publishing.js";
-export type { Reply, RequestOptions, RequestSchemas } from "./publishing/requesting.js";
+} from "./publishing/publishing.ts";
+export type { Reply, RequestOptions, RequestSchemas } from "./publishing/requesting.ts";
 export type {
   Committed,
   Conditional,
   Precondition,
   Transaction,
   TransactionMessage,
-} from "./publishing/transactions.js";
-export type { Change, PatchOptions, Updated, UpdateOptions } from "./publishing/values.js";
-export type { Cancellable } from "./requests/managing.js";
-export type { ConnectionState } from "./streams/follow.js";
-export type { Gap } from "./streams/stream-item.js";
-export type { PresenceOptions } from "./streams/stream-options.js";
-export type { PositionOptions } from "./subscribing/position.js";
-export type { Presence } from "./subscribing/presences.js";
-export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./subscribing/responding.js";
-export type { Subscribed } from "./subscribing/stream-target.js";
-export type { SubscribeOptions } from "./subscribing/subscribing.js";
-export type { PendingSubscription, Subscription } from "./subscribing/subscription.js";
-export type { PresencesOptions } from "./subscriptions.js";
-export { onLoginChange } from "./tabs/login-changes.js";
-export { Watcher } from "./watcher.js";
-export type { WatchOptions } from "./watching/watch.js";
-export type { Watched, WatchedValues } from "./watching/watched-values.js";
+} from "./publishing/transactions.ts";
+export type { Change, PatchOptions, Updated, UpdateOptions } from "./publishing/values.ts";
+export type { Cancellable } from "./requests/managing.ts";
+export type { ConnectionState } from "./streams/follow.ts";
+export type { Gap } from "./streams/stream-item.ts";
+export type { PresenceOptions } from "./streams/stream-options.ts";
+export type { PositionOptions } from "./subscribing/position.ts";
+export type { Presence } from "./subscribing/presences.ts";
+export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./subscribing/responding.ts";
+export type { Subscribed } from "./subscribing/stream-target.ts";
+export type { SubscribeOptions } from "./subscribing/subscribing.ts";
+export type { PendingSubscription, Subscription } from "./subscribing/subscription.ts";
+export type { PresencesOptions } from "./subscriptions.ts";
+export { onLoginChange } from "./tabs/login-changes.ts";
+export { Watcher } from "./watcher.ts";
+export type { WatchOptions } from "./watching/watch.ts";
+export type { Watched, WatchedValues } from "./watching/watched-values.ts";

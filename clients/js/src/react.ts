@@ -13,21 +13,21 @@ import {
   useRef,
   useState,
 } from "react";
-import type { TicketSource } from "./authentication/tickets.js";
-import { isRefusal, type JangadaError } from "./base/errors.js";
-import { Jangada } from "./client.js";
-import type { AnyTopics, NamesIn, Received } from "./messages/declared-types.js";
-import type { TopicMessage } from "./messages/message.js";
-import type { InvalidOptions, OutputOf, Read, Schema, TopicDeclaration } from "./messages/schema.js";
-import type { Presence } from "./subscribing/presences.js";
-import type { Subscribed } from "./subscribing/stream-target.js";
-import type { SubscribeOptions } from "./subscribing/subscribing.js";
-import type { LoopOptions } from "./subscribing/subscription.js";
-import type { PresencesOptions } from "./subscriptions.js";
-import { onLoginChange } from "./tabs/login-changes.js";
-import { Watcher } from "./watcher.js";
-import type { WatchOptions } from "./watching/watch.js";
-import { type Watched, WatchedValues } from "./watching/watched-values.js";
+import type { TicketSource } from "./authentication/tickets.ts";
+import { isRefusal, type JangadaError } from "./base/errors.ts";
+import { Jangada } from "./client.ts";
+import type { AnyTopics, NamesIn, Received } from "./messages/declared-types.ts";
+import type { TopicMessage } from "./messages/message.ts";
+import type { InvalidOptions, OutputOf, Read, Schema, TopicDeclaration } from "./messages/schema.ts";
+import type { Presence } from "./subscribing/presences.ts";
+import type { Subscribed } from "./subscribing/stream-target.ts";
+import type { SubscribeOptions } from "./subscribing/subscribing.ts";
+import type { LoopOptions } from "./subscribing/subscription.ts";
+import type { PresencesOptions } from "./subscriptions.ts";
+import { onLoginChange } from "./tabs/login-changes.ts";
+import { Watcher } from "./watcher.ts";
+import type { WatchOptions } from "./watching/watch.ts";
+import { type Watched, WatchedValues } from "./watching/watched-values.ts";
 
 /**
  * The state of a hook. It is `idle` if its filters are `null`, and `loading` until something has arrived. The data is

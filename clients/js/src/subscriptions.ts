@@ -1,15 +1,15 @@
 /** Opens the subscriptions, watches and presence lists of one client or view, and reconnects them after a new token. */
 
-import { warn } from "./base/warnings.js";
-import { TopicMessage } from "./messages/message.js";
-import type { WithTopics } from "./messages/schema.js";
-import { type Gap, gapError } from "./streams/stream-item.js";
-import { type Presence, presenceIn } from "./subscribing/presences.js";
-import { Reauthentication } from "./subscribing/reauthentication.js";
-import type { StreamClient, Subscribed } from "./subscribing/stream-target.js";
-import { type SubscribeOptions, Subscriber } from "./subscribing/subscribing.js";
-import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "./watching/watch.js";
-import type { WatchedValues } from "./watching/watched-values.js";
+import { warn } from "./base/warnings.ts";
+import { TopicMessage } from "./messages/message.ts";
+import type { WithTopics } from "./messages/schema.ts";
+import { type Gap, gapError } from "./streams/stream-item.ts";
+import { type Presence, presenceIn } from "./subscribing/presences.ts";
+import { Reauthentication } from "./subscribing/reauthentication.ts";
+import type { StreamClient, Subscribed } from "./subscribing/stream-target.ts";
+import { type SubscribeOptions, Subscriber } from "./subscribing/subscribing.ts";
+import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "./watching/watch.ts";
+import type { WatchedValues } from "./watching/watched-values.ts";
 
 export type PresencesOptions = Omit<WatchOptions, "latest">;
 

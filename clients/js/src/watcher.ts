@@ -1,9 +1,9 @@
 /** A client that can only watch retained values. A bundler leaves out the rest of the library for it. */
-import { Lifetime } from "./base/lifetime.js";
-import { page } from "./browser/page.js";
-import type { ClientOptions } from "./client.js";
-import { checkedCredentials } from "./credentials/credentials.js";
-import type { AnyTopics, NamesIn } from "./messages/declared-types.js";
+import { Lifetime } from "./base/lifetime.ts";
+import { page } from "./browser/page.ts";
+import type { ClientOptions } from "./client.ts";
+import { checkedCredentials } from "./credentials/credentials.ts";
+import type { AnyTopics, NamesIn } from "./messages/declared-types.ts";
 import {
   checkedTopics,
   type InvalidOptions,
@@ -11,12 +11,12 @@ import {
   type Schema,
   type TopicDeclaration,
   type WithSchema,
-} from "./messages/schema.js";
-import { Nodes } from "./requests/nodes.js";
-import type { Subscribed } from "./subscribing/stream-target.js";
-import { type PendingSubscription, subscription } from "./subscribing/subscription.js";
-import { type WatchClient, type WatchOptions, watchValues } from "./watching/watch.js";
-import type { Watched, WatchedValues } from "./watching/watched-values.js";
+} from "./messages/schema.ts";
+import { Nodes } from "./requests/nodes.ts";
+import type { Subscribed } from "./subscribing/stream-target.ts";
+import { type PendingSubscription, subscription } from "./subscribing/subscription.ts";
+import { type WatchClient, type WatchOptions, watchValues } from "./watching/watch.ts";
+import type { Watched, WatchedValues } from "./watching/watched-values.ts";
 
 /** A smaller client for a page that only shows current values. */
 export class Watcher<Declared extends TopicDeclaration = AnyTopics> {

@@ -6,8 +6,8 @@
  *
  * Upstream fix: none.
  */
-import type { HardState, Term } from "../../base/types.js";
-import type { Engine, EngineReady } from "./engine.js";
+import type { HardState, Term } from "../../base/types.ts";
+import type { Engine, EngineReady } from "./engine.ts";
 
 export class Abstention {
   readonly #raft: Engine["raft"];

@@ -7,8 +7,8 @@
  *
  * Upstream fix: none.
  */
-import type { LogIndex } from "../../base/types.js";
-import type { Engine, EngineEntry, EngineReady } from "./engine.js";
+import type { LogIndex } from "../../base/types.ts";
+import type { Engine, EngineEntry, EngineReady } from "./engine.ts";
 
 export class ApplyPause {
   #unapplied: EngineEntry[] = [];

@@ -6,9 +6,9 @@
  * Upstream fix: etcd-io/raft d980ecd, which reads them in pages. Our log keeps an index of its membership
  * changes, so nothing needs to be read.
  */
-import type { LogIndex } from "../../base/types.js";
-import type { LogStore } from "../../log/log-store.js";
-import { type Engine, pb, StateLeader } from "./engine.js";
+import type { LogIndex } from "../../base/types.ts";
+import type { LogStore } from "../../log/log-store.ts";
+import { type Engine, pb, StateLeader } from "./engine.ts";
 
 export function patchCampaignCheck({ raft }: Engine, log: LogStore): void {
   const engineHup = raft.hup.bind(raft);

@@ -6,7 +6,7 @@
  *
  * Upstream fix: none.
  */
-import type { Engine } from "./engine.js";
+import type { Engine } from "./engine.ts";
 
 export function patchCommitResponses({ raft }: Engine): void {
   const engineHandle = raft.handleAppendEntries.bind(raft);

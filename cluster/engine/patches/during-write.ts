@@ -6,8 +6,8 @@
  *
  * Upstream fix: none in etcd 3.5, which the engine ports. Later versions have the option `AsyncStorageWrites`.
  */
-import { isCommand, type LogIndex, type PeerMessage, type RaftEntry } from "../../base/types.js";
-import { type Engine, type EngineReady, fromEngineMessage, pb, toEngineEntry } from "./engine.js";
+import { isCommand, type LogIndex, type PeerMessage, type RaftEntry } from "../../base/types.ts";
+import { type Engine, type EngineReady, fromEngineMessage, pb, toEngineEntry } from "./engine.ts";
 
 /** Removes the queued messages up to the first that is not an append, or commits beyond `durable`. */
 export function takeQueuedAppends({ raft }: Engine, durable: LogIndex): readonly PeerMessage[] {

@@ -2,8 +2,8 @@
  * Reads the engine's internal state for the code outside this folder. The engine's own `status` copies all of
  * it, which is too slow for the checks that run for every log entry.
  */
-import type { LogIndex, NodeId, Term } from "../../base/types.js";
-import { type Engine, StateFollower, StateLeader, StateSnapshot } from "./engine.js";
+import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import { type Engine, StateFollower, StateLeader, StateSnapshot } from "./engine.ts";
 
 /** A member's replication progress, as known to the leader. */
 export interface MemberProgress {

@@ -14,9 +14,9 @@ import pb from "@coaty/consensus.raft/ported/raftpb/raft.pb.js";
 import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
-import { assertInvariant, invariantError } from "../../../common/errors.js";
-import { ClusterError } from "../../base/errors.js";
-import type { EngineLimits } from "../../base/types.js";
+import { assertInvariant, invariantError } from "../../../common/errors.ts";
+import { ClusterError } from "../../base/errors.ts";
+import type { EngineLimits } from "../../base/types.ts";
 import {
   type ConfState,
   EntryKind,
@@ -28,12 +28,12 @@ import {
   type PeerMessage,
   type RaftEntry,
   type SnapshotMeta,
-} from "../../base/types.js";
-import type { LogStore } from "../../log/log-store.js";
-import { patchElectionTimeouts } from "./election-timeouts.js";
-import { patchEntryCounts } from "./entry-counts.js";
-import { limitSize, patchEntrySizes } from "./entry-sizes.js";
-import { patchEmptyHardState, patchStateCopies } from "./ready-copies.js";
+} from "../../base/types.ts";
+import type { LogStore } from "../../log/log-store.ts";
+import { patchElectionTimeouts } from "./election-timeouts.ts";
+import { patchEntryCounts } from "./entry-counts.ts";
+import { limitSize, patchEntrySizes } from "./entry-sizes.ts";
+import { patchEmptyHardState, patchStateCopies } from "./ready-copies.ts";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;

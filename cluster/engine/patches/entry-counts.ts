@@ -7,7 +7,7 @@
  * Upstream fix: none, because only the TypeScript port has this problem.
  */
 import engineLog from "@coaty/consensus.raft/ported/log.js";
-import { limitSize } from "./entry-sizes.js";
+import { limitSize } from "./entry-sizes.ts";
 
 type EngineLog = InstanceType<typeof engineLog.RaftLog>;
 

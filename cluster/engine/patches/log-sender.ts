@@ -7,10 +7,10 @@
  * Upstream fix: none.
  */
 
-import { isDamage } from "../../../common/errors.js";
-import type { LogIndex, NodeId, RaftEntry, Term } from "../../base/types.js";
-import type { LogStore } from "../../log/log-store.js";
-import { type Engine, type EngineOptions, type LogStorage, StateLeader } from "./engine.js";
+import { isDamage } from "../../../common/errors.ts";
+import type { LogIndex, NodeId, RaftEntry, Term } from "../../base/types.ts";
+import type { LogStore } from "../../log/log-store.ts";
+import { type Engine, type EngineOptions, type LogStorage, StateLeader } from "./engine.ts";
 
 export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax"> {
   readonly engine: Engine;

@@ -9,11 +9,11 @@
  * Upstream fix: none for this case. With etcd-io/raft ee0fe9d, a leader can step down after its removal.
  */
 
-import type { Term } from "../../base/types.js";
-import { changeOf } from "../../log/change-data.js";
-import type { LogStore } from "../../log/log-store.js";
-import { membershipChanges } from "./campaign-check.js";
-import { type Engine, fromEngineEntry } from "./engine.js";
+import type { Term } from "../../base/types.ts";
+import { changeOf } from "../../log/change-data.ts";
+import type { LogStore } from "../../log/log-store.ts";
+import { membershipChanges } from "./campaign-check.ts";
+import { type Engine, fromEngineEntry } from "./engine.ts";
 
 export class OwnRemoval {
   readonly #raft: Engine["raft"];

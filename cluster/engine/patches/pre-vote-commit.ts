@@ -8,8 +8,8 @@
  *
  * Upstream fix: none.
  */
-import type { PeerMessage } from "../../base/types.js";
-import { type Engine, type EngineReady, pb, StateFollower } from "./engine.js";
+import type { PeerMessage } from "../../base/types.ts";
+import { type Engine, type EngineReady, pb, StateFollower } from "./engine.ts";
 
 export function addCommitToPreVotes({ raft: { raftLog } }: Engine, { messages }: EngineReady): void {
   for (const message of messages) {

@@ -14,9 +14,9 @@
  */
 import engineInflights from "@coaty/consensus.raft/ported/tracker/inflights.js";
 import type engineProgress from "@coaty/consensus.raft/ported/tracker/progress.js";
-import type { EngineLimits, NodeId } from "../../base/types.js";
-import { type Engine, pb, StateLeader, StateProbe, StateReplicate } from "./engine.js";
-import { payloadSize } from "./entry-sizes.js";
+import type { EngineLimits, NodeId } from "../../base/types.ts";
+import { type Engine, pb, StateLeader, StateProbe, StateReplicate } from "./engine.ts";
+import { payloadSize } from "./entry-sizes.ts";
 
 type Progress = InstanceType<typeof engineProgress.Progress>;
 

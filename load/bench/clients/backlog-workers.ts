@@ -3,11 +3,11 @@
  * library, which would be the bottleneck, and both have at most 256 messages in flight.
  */
 import type { Socket } from "node:net";
-import type { Account } from "../../lib/accounts.js";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { PUBLISH, pubackPacket, readPublish } from "../../lib/mqtt-packets.js";
-import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
+import type { Account } from "../../lib/accounts.ts";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import { PUBLISH, pubackPacket, readPublish } from "../../lib/mqtt-packets.ts";
+import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
 
 export interface WorkerTerms extends Address {
   /** The name of the stream, and that of the consumer or share. */

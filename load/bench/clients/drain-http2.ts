@@ -3,8 +3,8 @@
  * server, so this one uses large flow-control windows and parses only frame headers (RFC 9113, 4.1).
  */
 
-import { drainSocket } from "../../lib/drain-socket.js";
-import type { Address } from "../../lib/server.js";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import type { Address } from "../../lib/server.ts";
 
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 const Frame = { Data: 0, Headers: 1, Reset: 3, Settings: 4, WindowUpdate: 8 } as const;

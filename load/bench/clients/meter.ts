@@ -1,7 +1,7 @@
 /** Measures the rate and latency of a period of load, and the CPU time of the servers and the load generator. */
-import { cpuSeconds, threadMeter } from "../../lib/machine.js";
-import type { LatencyHistogram } from "../../lib/statistics.js";
-import { delay } from "../../lib/support.js";
+import { cpuSeconds, threadMeter } from "../../lib/machine.ts";
+import type { LatencyHistogram } from "../../lib/statistics.ts";
+import { delay } from "../../lib/support.ts";
 
 export interface Timing {
   readonly warmUpMs: number;

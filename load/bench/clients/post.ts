@@ -1,5 +1,5 @@
 /** Builds the text of an HTTP publish request. The body is either the payload itself or a template that contains the payload. */
-import type { Address } from "../../lib/server.js";
+import type { Address } from "../../lib/server.ts";
 
 /** The placeholder for the payload in a route's `body`. */
 export const PAYLOAD = "<payload>";

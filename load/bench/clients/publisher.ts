@@ -3,12 +3,12 @@
  * every message, so that generating the load costs the same CPU time for both servers.
  */
 import type { Socket } from "node:net";
-import type { Account } from "../../lib/accounts.js";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { numberedPayload, SEQUENCE_AT, SEQUENCE_DIGITS, WARM_UP_BASE, writeSequence } from "./sequence.js";
+import type { Account } from "../../lib/accounts.ts";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import { PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { numberedPayload, SEQUENCE_AT, SEQUENCE_DIGITS, WARM_UP_BASE, writeSequence } from "./sequence.ts";
 
 export type Protocol = "mqtt" | "nats";
 

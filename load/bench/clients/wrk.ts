@@ -1,12 +1,12 @@
 /** Generates HTTP publishes with wrk, using one thread and a Lua script that numbers the payloads. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { findProgram } from "../../lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../lib/support.js";
-import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
-import { postOf } from "./post.js";
-import { numberedPayload, SEQUENCE_DIGITS } from "./sequence.js";
+import { Child } from "../../lib/children.ts";
+import { findProgram } from "../../lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../lib/support.ts";
+import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.ts";
+import { postOf } from "./post.ts";
+import { numberedPayload, SEQUENCE_DIGITS } from "./sequence.ts";
 
 /** Builds the Lua script. wrk calls `request` once without sending the result, so numbering starts one lower. */
 function script(args: HttpLoadArgs): string {

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { sum } from "../../lib/statistics.js";
+import { sum } from "../../lib/statistics.ts";
 
 /** Bash's `times` gives a child's CPU time in milliseconds, whereas /proc counts only hundredths of a second. */
 const TIMED = '"$@"; code=$?; times >&3; exit $code';

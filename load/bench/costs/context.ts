@@ -2,15 +2,15 @@
 import type { Socket } from "node:net";
 import { connect as connectNats, type NatsConnection } from "@nats-io/transport-node";
 import { connect, type IClientOptions, type MqttClient } from "mqtt";
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { BATCH_BODY, JSON_BODY } from "../../lib/consumer-api.js";
-import { HttpConnection, type Request, topicPath } from "../../lib/http-client.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { inParallel, removeDirectory, temporaryDirectory } from "../../lib/support.js";
-import { runNode } from "./command.js";
-import { Inbox } from "./inbox.js";
-import { Inputs } from "./inputs.js";
-import type { Host } from "./servers.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { BATCH_BODY, JSON_BODY } from "../../lib/consumer-api.ts";
+import { HttpConnection, type Request, topicPath } from "../../lib/http-client.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { inParallel, removeDirectory, temporaryDirectory } from "../../lib/support.ts";
+import { runNode } from "./command.ts";
+import { Inbox } from "./inbox.ts";
+import { Inputs } from "./inputs.ts";
+import type { Host } from "./servers.ts";
 
 /** The program and the JavaScript client of the build that is measured. */
 export interface Build {

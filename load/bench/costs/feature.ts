@@ -1,6 +1,6 @@
 /** The types in which the rows of the benchmark are written, and the sizes that many of them share. */
-import type { Context } from "./context.js";
-import { USED } from "./used-node.js";
+import type { Context } from "./context.ts";
+import { USED } from "./used-node.ts";
 
 /** Performs an operation, and resolves with whether its result is right. */
 export type Operation = () => Promise<boolean>;

@@ -1,7 +1,7 @@
 /** Generates the benchmark's inputs from a seed. */
 import { createHash } from "node:crypto";
-import { seededRandom } from "../../lib/support.js";
-import { at } from "../stores/store.js";
+import { seededRandom } from "../../lib/support.ts";
+import { at } from "../stores/store.ts";
 
 export class Inputs {
   readonly #random: () => number;

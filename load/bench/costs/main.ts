@@ -4,12 +4,12 @@
  *
  *   npm run bench costs -- [--only GROUP,FEATURE,FEATURE/INTERFACE] [--seed N] [--seconds 0.2] [--old BUILT_CHECKOUT]
  */
-import { describeMachine } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { runMain } from "../../lib/support.js";
-import { renderText } from "../../lib/table.js";
-import { measureCosts, ROW_SECONDS, SELECTORS } from "./run.js";
-import { hasFailed, tableOf } from "./table.js";
+import { describeMachine } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { runMain } from "../../lib/support.ts";
+import { renderText } from "../../lib/table.ts";
+import { measureCosts, ROW_SECONDS, SELECTORS } from "./run.ts";
+import { hasFailed, tableOf } from "./table.ts";
 
 runMain(async () => {
   const given = new Options(["only", "seed", "seconds", "old"]);

@@ -1,11 +1,11 @@
 /** Measures the rows of one feature: it sets them up on each server, samples them, and cleans up. */
 import * as crypto from "node:crypto";
-import { at } from "../stores/store.js";
-import { type Build, Context } from "./context.js";
-import type { Feature, Interface, Setup } from "./feature.js";
-import { type Cost, type Side, sample } from "./sampling.js";
-import { type HostName, type Hosts, PEERS } from "./servers.js";
-import { growsTooFast, type Line } from "./table.js";
+import { at } from "../stores/store.ts";
+import { type Build, Context } from "./context.ts";
+import type { Feature, Interface, Setup } from "./feature.ts";
+import { type Cost, type Side, sample } from "./sampling.ts";
+import { type HostName, type Hosts, PEERS } from "./servers.ts";
+import { growsTooFast, type Line } from "./table.ts";
 
 export interface Run extends Build {
   readonly seed: number;

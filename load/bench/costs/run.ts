@@ -1,21 +1,21 @@
 /** Selects rows, and measures them within the benchmark's time limits. */
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { builtFile } from "../../lib/paths.js";
-import { temporaryIsMemory } from "../../lib/support.js";
-import { type Feature, INTERFACES, type Interface } from "./feature.js";
-import { access } from "./features/access.js";
-import { inspecting } from "./features/inspecting.js";
-import { jobs } from "./features/jobs.js";
-import { publishing } from "./features/publishing.js";
-import { readings } from "./features/readings.js";
-import { sessions } from "./features/sessions.js";
-import { storage } from "./features/storage.js";
-import { streams } from "./features/streams.js";
-import { failedLine, measureFeature, type Run } from "./rows.js";
-import { Hosts } from "./servers.js";
-import { cellsOf, type Line } from "./table.js";
-import { measureRate, RATES } from "./three-nodes.js";
+import { builtFile } from "../../lib/paths.ts";
+import { temporaryIsMemory } from "../../lib/support.ts";
+import { type Feature, INTERFACES, type Interface } from "./feature.ts";
+import { access } from "./features/access.ts";
+import { inspecting } from "./features/inspecting.ts";
+import { jobs } from "./features/jobs.ts";
+import { publishing } from "./features/publishing.ts";
+import { readings } from "./features/readings.ts";
+import { sessions } from "./features/sessions.ts";
+import { storage } from "./features/storage.ts";
+import { streams } from "./features/streams.ts";
+import { failedLine, measureFeature, type Run } from "./rows.ts";
+import { Hosts } from "./servers.ts";
+import { cellsOf, type Line } from "./table.ts";
+import { measureRate, RATES } from "./three-nodes.ts";
 
 /** `storage` comes first, while the nodes hold exactly their initial state. `access` is last, because authentication stays on. */
 const GROUPS = { storage, publishing, sessions, streams, readings, jobs, inspecting, access };

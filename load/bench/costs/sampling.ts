@@ -1,7 +1,7 @@
 /** Measures one row's operation on several servers, which take turns so that noise on the machine affects all of them. */
-import { cpuTimer } from "../../lib/machine.js";
-import type { Context } from "./context.js";
-import type { Task } from "./feature.js";
+import { cpuTimer } from "../../lib/machine.ts";
+import type { Context } from "./context.ts";
+import type { Task } from "./feature.ts";
 
 export interface Side {
   readonly context: Context;

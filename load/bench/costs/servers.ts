@@ -1,11 +1,11 @@
 /** Starts the servers on which the rows run, each when a row first needs it. */
-import type { Account } from "../../lib/accounts.js";
-import { cpuTimer } from "../../lib/machine.js";
-import type { Address } from "../../lib/server.js";
-import { delay } from "../../lib/support.js";
-import { type Contestant, Group, mosquitto } from "../contestants.js";
-import { natsMqtt } from "../stores/nats.js";
-import { fill } from "./used-node.js";
+import type { Account } from "../../lib/accounts.ts";
+import { cpuTimer } from "../../lib/machine.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay } from "../../lib/support.ts";
+import { type Contestant, Group, mosquitto } from "../contestants.ts";
+import { natsMqtt } from "../stores/nats.ts";
+import { fill } from "./used-node.ts";
 
 export interface Addresses {
   readonly mqtt: Address;

@@ -1,6 +1,6 @@
 /** Judges the measured rows, and formats them as a table. */
-import { formatNumber, type Table } from "../../lib/table.js";
-import type { Size } from "./feature.js";
+import { formatNumber, type Table } from "../../lib/table.ts";
+import type { Size } from "./feature.ts";
 
 /** One line of the table. Times are the milliseconds of one operation. */
 export interface Line {

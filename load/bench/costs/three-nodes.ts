@@ -1,11 +1,11 @@
 /** The rows that compare the rates of three nodes with those of NATS. They use the loads of the benchmarks `cluster` and `consumers`. */
-import { publishing, warmingUp } from "../parts/cluster.js";
-import { working } from "../parts/consumers.js";
-import { proofOf, type Row, rangeOf } from "../report.js";
-import { contest, PAYLOAD_BYTES, type Settings } from "../rounds.js";
-import { jangadaQueue, jangadaStore } from "../stores/jangada.js";
-import { nats, natsQueue } from "../stores/nats.js";
-import type { Line } from "./table.js";
+import { publishing, warmingUp } from "../parts/cluster.ts";
+import { working } from "../parts/consumers.ts";
+import { proofOf, type Row, rangeOf } from "../report.ts";
+import { contest, PAYLOAD_BYTES, type Settings } from "../rounds.ts";
+import { jangadaQueue, jangadaStore } from "../stores/jangada.ts";
+import { nats, natsQueue } from "../stores/nats.ts";
+import type { Line } from "./table.ts";
 
 export interface Rate {
   readonly name: string;

@@ -1,11 +1,11 @@
 /** Fills a server with the state on which the rows are measured. */
-import { BATCH_BODY } from "../../lib/consumer-api.js";
-import { HttpConnection } from "../../lib/http-client.js";
-import { connectMqtt, openBatchPublisher } from "../../lib/mqtt-socket.js";
-import { bodyOf } from "../../lib/retained-api.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
-import { Inputs } from "./inputs.js";
+import { BATCH_BODY } from "../../lib/consumer-api.ts";
+import { HttpConnection } from "../../lib/http-client.ts";
+import { connectMqtt, openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import { bodyOf } from "../../lib/retained-api.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
+import { Inputs } from "./inputs.ts";
 
 /** What a node of the usual size holds. The larger node holds ten times as much, but the same number of alarms. */
 export const USED = {

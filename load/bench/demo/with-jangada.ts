@@ -1,6 +1,6 @@
 /** The demo app (live-app.ts) with Jangada. The app publishes, and browsers stream from the broker, which replays missed messages. */
 import { connectAsync } from "mqtt";
-import { Listeners, serveLiveApp } from "./live-app.js";
+import { Listeners, serveLiveApp } from "./live-app.ts";
 
 const mqtt = await connectAsync(process.env["MQTT_URL"] ?? "mqtt://127.0.0.1:1883");
 

@@ -1,6 +1,6 @@
 /** The demo app (live-app.ts) with Redis pub/sub, which lets the app run as several instances. No message is stored. */
 import { createClient } from "@redis/client";
-import { Listeners, serveLiveApp } from "./live-app.js";
+import { Listeners, serveLiveApp } from "./live-app.ts";
 
 const listeners = new Listeners();
 const publisher = createClient({ url: process.env["REDIS_URL"] ?? "redis://127.0.0.1:6379" });

@@ -1,12 +1,12 @@
 /** Compiles delay.c, and uses it to add network and disk latency to servers. */
 import { mkdirSync, mkdtempSync, rmdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { type Child, hookExit } from "../../lib/children.js";
-import { runCommand } from "../../lib/commands.js";
-import { findProgram, repositoryRoot } from "../../lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../lib/support.js";
-import { freePorts, type Group } from "../contestants.js";
-import { at, NODES, type Site } from "../stores/store.js";
+import { type Child, hookExit } from "../../lib/children.ts";
+import { runCommand } from "../../lib/commands.ts";
+import { findProgram, repositoryRoot } from "../../lib/paths.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../lib/support.ts";
+import { freePorts, type Group } from "../contestants.ts";
+import { at, NODES, type Site } from "../stores/store.ts";
 
 export interface Delays {
   readonly roundTripMs: number;

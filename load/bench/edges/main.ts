@@ -4,19 +4,19 @@
  * the members hold an election.
  */
 
-import { askOnce } from "../../lib/http-client.js";
-import { Loader } from "../../lib/loader.js";
-import { cpuSeconds, describeMachine, peakResidentMib, residentMib } from "../../lib/machine.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import { Options } from "../../lib/options.js";
-import { type Address, edgeFlags, type Server } from "../../lib/server.js";
-import { sum } from "../../lib/statistics.js";
-import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { formatNumber, renderText } from "../../lib/table.js";
-import { Group } from "../contestants.js";
-import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.js";
-import { leaderOf, startThree } from "../stores/jangada.js";
-import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.js";
+import { askOnce } from "../../lib/http-client.ts";
+import { Loader } from "../../lib/loader.ts";
+import { cpuSeconds, describeMachine, peakResidentMib, residentMib } from "../../lib/machine.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import { Options } from "../../lib/options.ts";
+import { type Address, edgeFlags, type Server } from "../../lib/server.ts";
+import { sum } from "../../lib/statistics.ts";
+import { runMain, setDeadline, waitUntil } from "../../lib/support.ts";
+import { formatNumber, renderText } from "../../lib/table.ts";
+import { Group } from "../contestants.ts";
+import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.ts";
+import { leaderOf, startThree } from "../stores/jangada.ts";
+import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.ts";
 
 /** The number of clients in one load generator. It stays below a process's limit of 20,000 open files. */
 const CLIENTS_PER_PROCESS = 17_000;

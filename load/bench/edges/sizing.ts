@@ -1,6 +1,6 @@
 /** Computes the CPU cost of a message in a member and in an edge, and extrapolates rates for more cores. */
-import { sum } from "../../lib/statistics.js";
-import { formatNumber, type Table } from "../../lib/table.js";
+import { sum } from "../../lib/statistics.ts";
+import { formatNumber, type Table } from "../../lib/table.ts";
 
 /** The CPU microseconds that each process spends on a message, measured in a run in which exactly one edge has no clients. */
 export interface Spread {

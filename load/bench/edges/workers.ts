@@ -4,16 +4,16 @@
  */
 
 import { readFileSync } from "node:fs";
-import { describeMachine, peakResidentMib } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { type Address, edgeFlags, type Server } from "../../lib/server.js";
-import { sum } from "../../lib/statistics.js";
-import { runMain } from "../../lib/support.js";
-import { formatMs, formatNumber, formatPercent, renderText, type Table } from "../../lib/table.js";
-import { Group } from "../contestants.js";
-import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
-import { runLoader } from "../rounds.js";
-import { computedTable, costsOf, costTable, type Spread } from "./sizing.js";
+import { describeMachine, peakResidentMib } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { type Address, edgeFlags, type Server } from "../../lib/server.ts";
+import { sum } from "../../lib/statistics.ts";
+import { runMain } from "../../lib/support.ts";
+import { formatMs, formatNumber, formatPercent, renderText, type Table } from "../../lib/table.ts";
+import { Group } from "../contestants.ts";
+import type { FleetArgs, FleetReport } from "../loaders/fleet/main.ts";
+import { runLoader } from "../rounds.ts";
+import { computedTable, costsOf, costTable, type Spread } from "./sizing.ts";
 
 const options = new Options(["workers", "pairs", "rate", "seconds"]);
 const workers = options.number("workers", 4, 2);

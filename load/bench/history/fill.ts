@@ -1,7 +1,7 @@
 /** Fills a node's history: every device sends a reading of about 60 bytes in each round. */
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { seededRandom } from "../../lib/support.js";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { seededRandom } from "../../lib/support.ts";
 
 const PER_WRITE = 1_000;
 const UNANSWERED_MAX = 3_000;

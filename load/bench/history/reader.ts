@@ -1,9 +1,9 @@
 /** Reads the history that `fill` has stored. */
-import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.js";
-import type { Address, Server } from "../../lib/server.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { delay } from "../../lib/support.js";
-import { topicOf } from "./fill.js";
+import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.ts";
+import type { Address, Server } from "../../lib/server.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { delay } from "../../lib/support.ts";
+import { topicOf } from "./fill.ts";
 
 /** Flags that keep retention from removing any reading. */
 export const KEEP_ALL = ["--retention-bytes", "100GiB", "--retention-age", "365d"];

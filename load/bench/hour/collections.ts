@@ -4,7 +4,7 @@
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
 import { isMainThread } from "node:worker_threads";
-import type { Span } from "./run.js";
+import type { Span } from "./run.ts";
 
 export function watchCollections(onCollection: (collection: Span) => void): void {
   let markingSinceMs: number | null = null;

@@ -1,10 +1,10 @@
 /** Fills the store to its retention limit with readings, so that it looks as it would after hours of the load. */
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import { delay } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { gaugesOf, type Node } from "./node.js";
-import { readingOf, topicOf } from "./readings.js";
-import { type Gauges, MIB, type Plan } from "./run.js";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import { delay } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { gaugesOf, type Node } from "./node.ts";
+import { readingOf, topicOf } from "./readings.ts";
+import { type Gauges, MIB, type Plan } from "./run.ts";
 
 /** The fraction of a segment that is published between two checks of the metrics. */
 const STEP_SHARE = 1 / 32;

@@ -1,8 +1,8 @@
 /** Checks a recorded run of the one-hour benchmark: its deliveries, its store size, its resource growth and its latency peaks. */
-import { describeGrowth, GROWTH_MINUTES_MIN, judgeGrowth, type Limit, type Trend } from "../../lib/growth.js";
-import { sum } from "../../lib/statistics.js";
-import { formatNumber } from "../../lib/table.js";
-import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.js";
+import { describeGrowth, GROWTH_MINUTES_MIN, judgeGrowth, type Limit, type Trend } from "../../lib/growth.ts";
+import { sum } from "../../lib/statistics.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.ts";
 
 /** How far the store's size may be from its retention limit, in segments. Compression and removal each free up to one segment. */
 const FILES_OFF_LIMIT = 2;

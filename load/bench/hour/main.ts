@@ -2,17 +2,17 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
-import { Loader } from "../../lib/loader.js";
-import { describeCommit, describeMachine, output, residentMib, threadMeter } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { builtFile, repositoryRoot } from "../../lib/paths.js";
-import { delay, runMain } from "../../lib/support.js";
-import { formatNumber, formatPercent, renderMarkdown } from "../../lib/table.js";
-import { fill } from "./fill.js";
-import { faultsOf } from "./judge.js";
-import type { Finish, StartArgs } from "./load/main.js";
-import type { Notes } from "./load/watch.js";
+import { GROWTH_MINUTES_MIN } from "../../lib/growth.ts";
+import { Loader } from "../../lib/loader.ts";
+import { describeCommit, describeMachine, output, residentMib, threadMeter } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { builtFile, repositoryRoot } from "../../lib/paths.ts";
+import { delay, runMain } from "../../lib/support.ts";
+import { formatNumber, formatPercent, renderMarkdown } from "../../lib/table.ts";
+import { fill } from "./fill.ts";
+import { faultsOf } from "./judge.ts";
+import type { Finish, StartArgs } from "./load/main.ts";
+import type { Notes } from "./load/watch.ts";
 import {
   DEFAULT_FILE_MIB,
   descriptorsOf,
@@ -21,8 +21,8 @@ import {
   type Node,
   startNode,
   watchSteal,
-} from "./node.js";
-import { CHART, detailsOf, hourChartOf, hourSectionOf, KEPT_DIRECTORY, RUN_FILE, readRun } from "./page.js";
+} from "./node.ts";
+import { CHART, detailsOf, hourChartOf, hourSectionOf, KEPT_DIRECTORY, RUN_FILE, readRun } from "./page.ts";
 import {
   byKind,
   KIND_NAMES,
@@ -32,7 +32,7 @@ import {
   type Sample,
   type Size,
   type Span,
-} from "./run.js";
+} from "./run.ts";
 
 const SIZES: Readonly<Record<Kind, Size>> = {
   pairs: { count: 3_000, rate: 1_500 },

@@ -1,11 +1,11 @@
 /** Starts the node of the one-hour benchmark, and reads its log, its metrics and its resource usage. */
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { bytesUnder } from "../../lib/disk-use.js";
-import { askOnce } from "../../lib/http-client.js";
-import { builtFile } from "../../lib/paths.js";
-import { type Server, startServer } from "../../lib/server.js";
-import { temporaryDirectory } from "../../lib/support.js";
-import { type Gauges, MIB, type Plan, type Span, type Stall, type Steal } from "./run.js";
+import { bytesUnder } from "../../lib/disk-use.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { builtFile } from "../../lib/paths.ts";
+import { type Server, startServer } from "../../lib/server.ts";
+import { temporaryDirectory } from "../../lib/support.ts";
+import { type Gauges, MIB, type Plan, type Span, type Stall, type Steal } from "./run.ts";
 
 export const DEFAULT_FILE_MIB = 64;
 const STEAL_PERIOD_MS = 100;

@@ -2,14 +2,14 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { GROWTH_MINUTES_MIN, trendTable } from "../../lib/growth.js";
-import { median } from "../../lib/statistics.js";
-import { groupBy } from "../../lib/support.js";
-import { formatNumber, formatPercent, renderMarkdown, type Table } from "../../lib/table.js";
-import { type Panel, PENS, svgOf } from "../chart.js";
-import { describeStall, explain, faultsOf, isJudged, storeOf, trendsOf } from "./judge.js";
-import { flagsOf } from "./node.js";
-import { KIND_NAMES, KINDS, PEAK_MS, type Peak, type Run, type Sample, type Span } from "./run.js";
+import { GROWTH_MINUTES_MIN, trendTable } from "../../lib/growth.ts";
+import { median } from "../../lib/statistics.ts";
+import { groupBy } from "../../lib/support.ts";
+import { formatNumber, formatPercent, renderMarkdown, type Table } from "../../lib/table.ts";
+import { type Panel, PENS, svgOf } from "../chart.ts";
+import { describeStall, explain, faultsOf, isJudged, storeOf, trendsOf } from "./judge.ts";
+import { flagsOf } from "./node.ts";
+import { KIND_NAMES, KINDS, PEAK_MS, type Peak, type Run, type Sample, type Span } from "./run.ts";
 
 const HEADING = "## Steady for an hour";
 export const CHART = "steady-hour.svg";

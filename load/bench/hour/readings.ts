@@ -1,7 +1,7 @@
 /** The topics and payloads of the one-hour benchmark. They are used both to fill the store beforehand and during the measurement. */
-import { letters } from "../../lib/noise.js";
-import { sequenceIn } from "../clients/sequence.js";
-import type { Kind } from "./run.js";
+import { letters } from "../../lib/noise.ts";
+import { sequenceIn } from "../clients/sequence.ts";
+import type { Kind } from "./run.ts";
 
 /** This offset keeps every sequence number at nine digits. */
 const FIRST_SEQUENCE = 200_000_000;

@@ -4,10 +4,10 @@
  * 20 GiB of them would take days to publish.
  */
 import { randomBytes } from "node:crypto";
-import { metricOf } from "../../lib/http-client.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import type { Server } from "../../lib/server.js";
-import { readingsOf, topicOf } from "../history/fill.js";
+import { metricOf } from "../../lib/http-client.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import type { Server } from "../../lib/server.ts";
+import { readingsOf, topicOf } from "../history/fill.ts";
 
 const DEVICES = 3_000;
 const CAMERAS = 16;

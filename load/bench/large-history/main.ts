@@ -12,17 +12,17 @@
  */
 import { appendFileSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { hasMemoryGroups, MemoryGroups } from "../../campaigns/harness/memory-groups.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { describeMachine } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { builtFile } from "../../lib/paths.js";
-import { delay, removeDirectory, runMain, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { renderText } from "../../lib/table.js";
-import { fillWhile, storedBytes } from "./fill.js";
-import { limitedNode, MEMORY_MIB, type NodePlan, OPEN_FILES, openFiles, type Work, workOf } from "./nodes.js";
-import { chart, resumeStream } from "./reads.js";
-import { replaceMember } from "./replacement.js";
+import { hasMemoryGroups, MemoryGroups } from "../../campaigns/harness/memory-groups.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { describeMachine } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { builtFile } from "../../lib/paths.ts";
+import { delay, removeDirectory, runMain, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { renderText } from "../../lib/table.ts";
+import { fillWhile, storedBytes } from "./fill.ts";
+import { limitedNode, MEMORY_MIB, type NodePlan, OPEN_FILES, openFiles, type Work, workOf } from "./nodes.ts";
+import { chart, resumeStream } from "./reads.ts";
+import { replaceMember } from "./replacement.ts";
 
 const MIB = 2 ** 20;
 const PARTS = ["restart", "read", "limit", "replace"] as const;

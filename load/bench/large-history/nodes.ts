@@ -1,10 +1,10 @@
 /** Runs the nodes of the large-history benchmark, each under a memory limit and a limit of open files. */
 import { readdirSync, readFileSync } from "node:fs";
-import { afterShell } from "../../campaigns/faults/tool-testbed.js";
-import type { MemoryGroups } from "../../campaigns/harness/memory-groups.js";
-import { ClusterNode } from "../../lib/cluster-node.js";
-import { cpuSeconds } from "../../lib/machine.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
+import { afterShell } from "../../campaigns/faults/tool-testbed.ts";
+import type { MemoryGroups } from "../../campaigns/harness/memory-groups.ts";
+import { ClusterNode } from "../../lib/cluster-node.ts";
+import { cpuSeconds } from "../../lib/machine.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
 
 export const MEMORY_MIB = 256;
 export const OPEN_FILES = 1_024;

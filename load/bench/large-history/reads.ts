@@ -1,9 +1,9 @@
 /** Reads the whole history of one device, as a chart and as a resumed stream, and checks that nothing is missing. */
-import { askOnce, HttpConnection, type Page, topicPath } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { waitUntil } from "../../lib/support.js";
-import { topicOf } from "../history/fill.js";
+import { askOnce, HttpConnection, type Page, topicPath } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { topicOf } from "../history/fill.ts";
 
 const TOPIC = topicOf(7);
 const TIMEOUT_MS = 300_000;

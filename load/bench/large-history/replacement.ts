@@ -1,12 +1,12 @@
 /** Copies the history to a member with an empty disk, while a client publishes to the leader. */
 import { rmSync } from "node:fs";
-import { History } from "../../campaigns/harness/history.js";
-import { publishDuring } from "../../campaigns/harness/publishers.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import { waitUntil } from "../../lib/support.js";
-import { limitedNode, type NodePlan } from "./nodes.js";
-import { chart, storedReadings } from "./reads.js";
+import { History } from "../../campaigns/harness/history.ts";
+import { publishDuring } from "../../campaigns/harness/publishers.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { limitedNode, type NodePlan } from "./nodes.ts";
+import { chart, storedReadings } from "./reads.ts";
 
 const PUBLISHES_PER_SECOND = 200;
 const COPY_TIMEOUT_MS = 4 * 3_600_000;

@@ -9,15 +9,15 @@ import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import { jetstream } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import type { Account } from "../../lib/accounts.js";
-import { serveCommands } from "../../lib/loader.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel, waitUntil } from "../../lib/support.js";
-import { mqttWorker, natsWorker, type OnPayload, type WorkerTerms } from "../clients/backlog-workers.js";
-import { cpuMeter } from "../clients/meter.js";
-import type { Sample } from "../report.js";
-import type { Backlog, Crew } from "../stores/store.js";
+import type { Account } from "../../lib/accounts.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel, waitUntil } from "../../lib/support.ts";
+import { mqttWorker, natsWorker, type OnPayload, type WorkerTerms } from "../clients/backlog-workers.ts";
+import { cpuMeter } from "../clients/meter.ts";
+import type { Sample } from "../report.ts";
+import type { Backlog, Crew } from "../stores/store.ts";
 
 export interface FillArgs extends Address, Backlog {
   readonly protocol: "mqtt" | "nats";

@@ -6,8 +6,8 @@
  *   run ConditionalArgs -> ConditionalReport
  */
 
-import { drainSocket } from "../../lib/drain-socket.js";
-import { serveCommands } from "../../lib/loader.js";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import { serveCommands } from "../../lib/loader.ts";
 import {
   CONNACK,
   connectPacket,
@@ -16,14 +16,14 @@ import {
   PUBACK,
   packet,
   text,
-} from "../../lib/mqtt-packets.js";
-import { CONFLICT, MQTT_CONFLICT } from "../../lib/retained-api.js";
-import type { Address } from "../../lib/server.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { AnswerReader, statusOf } from "../clients/http-answers.js";
-import { type Metered, meter, type Timing } from "../clients/meter.js";
-import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.js";
-import type { Buckets } from "../stores/store.js";
+} from "../../lib/mqtt-packets.ts";
+import { CONFLICT, MQTT_CONFLICT } from "../../lib/retained-api.ts";
+import type { Address } from "../../lib/server.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { AnswerReader, statusOf } from "../clients/http-answers.ts";
+import { type Metered, meter, type Timing } from "../clients/meter.ts";
+import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.ts";
+import type { Buckets } from "../stores/store.ts";
 
 export interface ConditionalArgs extends Address, Timing {
   readonly protocol: Buckets["protocol"];

@@ -9,13 +9,13 @@
  *   await AwaitArgs -> the number of clients that still miss the message
  *   report -> DevicesReport
  */
-import { serveCommands } from "../../lib/loader.js";
-import { PUBLISH, pubackPacket, readPublish } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import { COMMON_TOPIC, clientIdOf, DeviceTally, isLate, topicOf } from "../edges/devices.js";
-import { nodeAt } from "./fleet/plan.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { PUBLISH, pubackPacket, readPublish } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, inParallel, waitUntil } from "../../lib/support.ts";
+import { COMMON_TOPIC, clientIdOf, DeviceTally, isLate, topicOf } from "../edges/devices.ts";
+import { nodeAt } from "./fleet/plan.ts";
 
 export interface DevicesArgs {
   /** The edges' addresses. Client N first connects to edge N modulo their number. */

@@ -6,16 +6,16 @@
  *   follow ScheduleArgs -> Answers      on a schedule, over as many connections as that takes
  */
 import type { Socket } from "node:net";
-import { type Account, basic } from "../../lib/accounts.js";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { serveCommands } from "../../lib/loader.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { AnswerReader } from "../clients/http-answers.js";
-import { type PostRoute, postOf } from "../clients/post.js";
-import { follow, type Schedule } from "../clients/schedule.js";
-import { numberedPayload, writeSequence } from "../clients/sequence.js";
-import { Pool } from "./fleet/stream-clients.js";
+import { type Account, basic } from "../../lib/accounts.ts";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { AnswerReader } from "../clients/http-answers.ts";
+import { type PostRoute, postOf } from "../clients/post.ts";
+import { follow, type Schedule } from "../clients/schedule.ts";
+import { numberedPayload, writeSequence } from "../clients/sequence.ts";
+import { Pool } from "./fleet/stream-clients.ts";
 
 const ANSWER_MS_MAX = 30_000;
 

@@ -7,13 +7,13 @@
  */
 import { jetstream } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { BATCH_BODY, finish, pull } from "../../lib/consumer-api.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { serveCommands } from "../../lib/loader.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
-import { cpuMeter } from "../clients/meter.js";
-import { MEASURED_BASE, numberedPayload, sequenceIn } from "../clients/sequence.js";
+import { BATCH_BODY, finish, pull } from "../../lib/consumer-api.ts";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
+import { cpuMeter } from "../clients/meter.ts";
+import { MEASURED_BASE, numberedPayload, sequenceIn } from "../clients/sequence.ts";
 
 export interface FillArgs extends Address {
   readonly protocol: "http" | "nats";

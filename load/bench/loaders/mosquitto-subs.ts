@@ -4,15 +4,15 @@
  *   subscribe SubscribeArgs                       starts processes until `count` have subscribed
  *   publish PublishArgs -> "ok" or the failure    publishes, and checks that all receive each message once
  */
-import { Child } from "../../lib/children.js";
-import { serveCommands } from "../../lib/loader.js";
-import { publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel, waitUntil } from "../../lib/support.js";
-import { follow, machineMs } from "../clients/schedule.js";
-import { numberedPayload, sequenceIn, WARM_UP_BASE } from "../clients/sequence.js";
-import { FleetTally } from "./fleet/tally.js";
+import { Child } from "../../lib/children.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel, waitUntil } from "../../lib/support.ts";
+import { follow, machineMs } from "../clients/schedule.ts";
+import { numberedPayload, sequenceIn, WARM_UP_BASE } from "../clients/sequence.ts";
+import { FleetTally } from "./fleet/tally.ts";
 
 export interface SubscribeArgs extends Address {
   readonly count: number;

@@ -4,11 +4,11 @@
  *   connect {host, port, count, accounts} -> connects a second
  *   drop
  */
-import type { Account } from "../../lib/accounts.js";
-import { serveCommands } from "../../lib/loader.js";
-import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
+import type { Account } from "../../lib/accounts.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
 
 interface ConnectArgs extends Address {
   /** The credentials, with one entry for each connection. */

@@ -5,10 +5,10 @@
  *   report {} -> MqttDrainReport
  */
 
-import { serveCommands } from "../../lib/loader.js";
-import { openMqttDrain } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { openMqttDrain } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
 
 export interface MqttDrainArgs extends Address {
   /** The prefix of the client ids. */

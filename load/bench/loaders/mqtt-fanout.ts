@@ -5,13 +5,13 @@
  *   run FanoutArgs -> FanoutReport
  */
 import type { Socket } from "node:net";
-import type { Account } from "../../lib/accounts.js";
-import { serveCommands } from "../../lib/loader.js";
-import { publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt, openMqttDrain } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { delay, inParallel } from "../../lib/support.js";
-import { type Metered, meter, type Timing } from "../clients/meter.js";
+import type { Account } from "../../lib/accounts.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt, openMqttDrain } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, inParallel } from "../../lib/support.ts";
+import { type Metered, meter, type Timing } from "../clients/meter.ts";
 import {
   MEASURED_BASE,
   numberedPayload,
@@ -20,7 +20,7 @@ import {
   type SequenceReport,
   SequenceTally,
   writeSequence,
-} from "../clients/sequence.js";
+} from "../clients/sequence.ts";
 
 export interface FanoutArgs extends Address, Timing {
   readonly account?: Account | undefined;

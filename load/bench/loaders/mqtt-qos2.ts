@@ -5,15 +5,15 @@
  *   run Qos2Args -> Qos2Report
  */
 
-import { serveCommands } from "../../lib/loader.js";
-import { PACKET_IDS, PUBCOMP, PUBLISH, PUBREC, PUBREL, readPublish } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { waitUntil } from "../../lib/support.js";
-import { type Metered, meter, type Timing } from "../clients/meter.js";
-import { mqttSender, type Send } from "../clients/publisher.js";
-import { readSequence, SEQUENCE_AT, SequenceTally, WARM_UP_BASE } from "../clients/sequence.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { PACKET_IDS, PUBCOMP, PUBLISH, PUBREC, PUBREL, readPublish } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { type Metered, meter, type Timing } from "../clients/meter.ts";
+import { mqttSender, type Send } from "../clients/publisher.ts";
+import { readSequence, SEQUENCE_AT, SequenceTally, WARM_UP_BASE } from "../clients/sequence.ts";
 
 export interface Qos2Args extends Timing {
   readonly publisher: Address;

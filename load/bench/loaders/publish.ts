@@ -6,12 +6,12 @@
  *   run PublishArgs -> PublishReport
  */
 
-import { serveCommands } from "../../lib/loader.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { waitUntil } from "../../lib/support.js";
-import { type Metered, meter, type Timing } from "../clients/meter.js";
-import { openPublisher, type Send, type Target } from "../clients/publisher.js";
-import { WARM_UP_BASE } from "../clients/sequence.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { type Metered, meter, type Timing } from "../clients/meter.ts";
+import { openPublisher, type Send, type Target } from "../clients/publisher.ts";
+import { WARM_UP_BASE } from "../clients/sequence.ts";
 
 export interface PublishArgs extends Target, Timing {
   /** Topics or subjects that nothing else writes to. A NATS subject's stream must already exist. */

@@ -5,16 +5,16 @@
  *   run ScheduledArgs -> PublishReport
  */
 
-import { serveCommands } from "../../lib/loader.js";
-import { PACKET_IDS } from "../../lib/mqtt-packets.js";
-import type { Address } from "../../lib/server.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { inParallel, waitUntil } from "../../lib/support.js";
-import { latencyOf, meter, type Timing } from "../clients/meter.js";
-import { openPublisher, type Protocol } from "../clients/publisher.js";
-import { WARM_UP_BASE } from "../clients/sequence.js";
-import { at } from "../stores/store.js";
-import type { PublishReport } from "./publish.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { PACKET_IDS } from "../../lib/mqtt-packets.ts";
+import type { Address } from "../../lib/server.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { inParallel, waitUntil } from "../../lib/support.ts";
+import { latencyOf, meter, type Timing } from "../clients/meter.ts";
+import { openPublisher, type Protocol } from "../clients/publisher.ts";
+import { WARM_UP_BASE } from "../clients/sequence.ts";
+import { at } from "../stores/store.ts";
+import type { PublishReport } from "./publish.ts";
 
 export interface ScheduledArgs extends Timing {
   readonly protocol: Protocol;

@@ -1,9 +1,9 @@
 /** Publishes to many topics as fast as the subscribers of a shared subscription take the messages. */
-import { serveCommands } from "../../lib/loader.js";
-import { openBatchPublisher, openMqttDrain } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
-import { cpuMeter } from "../clients/meter.js";
+import { serveCommands } from "../../lib/loader.ts";
+import { openBatchPublisher, openMqttDrain } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { cpuMeter } from "../clients/meter.ts";
 
 export interface ShareRateArgs extends Address {
   readonly keys: number;

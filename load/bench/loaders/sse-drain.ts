@@ -12,16 +12,16 @@ import { type ClientRequest, request } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import type { Readable } from "node:stream";
 import { createParser } from "eventsource-parser";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { serveCommands } from "../../lib/loader.js";
-import type { Address } from "../../lib/server.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { inParallel } from "../../lib/support.js";
-import { dial } from "../../lib/tls.js";
-import { drainHttp2 } from "../clients/drain-http2.js";
-import { type Latency, latencyOf } from "../clients/meter.js";
-import { dueMs, machineMs, type Schedule } from "../clients/schedule.js";
-import { type SequenceReport, SequenceTally, sequenceIn } from "../clients/sequence.js";
+import { drainSocket } from "../../lib/drain-socket.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import type { Address } from "../../lib/server.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { inParallel } from "../../lib/support.ts";
+import { dial } from "../../lib/tls.ts";
+import { drainHttp2 } from "../clients/drain-http2.ts";
+import { type Latency, latencyOf } from "../clients/meter.ts";
+import { dueMs, machineMs, type Schedule } from "../clients/schedule.ts";
+import { type SequenceReport, SequenceTally, sequenceIn } from "../clients/sequence.ts";
 
 export interface SseDrainReport {
   /** The bytes read by the streams that are not parsed. `drainedStreams` is their number. */

@@ -1,10 +1,10 @@
 /** A light client, which does everything that a device or a web app does, but rarely. */
-import type { Account } from "../../lib/accounts.js";
-import { HttpConnection } from "../../lib/http-client.js";
-import { PACKET_IDS, PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { delay, waitUntil } from "../../lib/support.js";
+import type { Account } from "../../lib/accounts.ts";
+import { HttpConnection } from "../../lib/http-client.ts";
+import { PACKET_IDS, PUBACK, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
 
 const PERIOD_MS = 100;
 /** A ping, a CONNECT of another connection and an HTTP publish accompany every so many publishes. */

@@ -1,13 +1,13 @@
 /** The loads of a busy neighbour. This program runs one of them as fast as the broker allows, in its own process. */
 import { once } from "node:events";
-import type { Account } from "../../lib/accounts.js";
-import { HttpConnection, type Request } from "../../lib/http-client.js";
-import { serveCommands } from "../../lib/loader.js";
-import { PACKET_IDS, PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { delay } from "../../lib/support.js";
-import { LOADS, type Load, type LoadName, type LoadReport } from "./catalogue.js";
+import type { Account } from "../../lib/accounts.ts";
+import { HttpConnection, type Request } from "../../lib/http-client.ts";
+import { serveCommands } from "../../lib/loader.ts";
+import { PACKET_IDS, PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay } from "../../lib/support.ts";
+import { LOADS, type Load, type LoadName, type LoadReport } from "./catalogue.ts";
 
 interface Target {
   readonly load: LoadName;

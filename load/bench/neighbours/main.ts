@@ -7,18 +7,18 @@
  *     [--anonymous] [--old BUILT_CHECKOUT | --nats]
  */
 import { readFileSync } from "node:fs";
-import { Administrator } from "../../lib/accounts.js";
-import { askOnce, metricOf } from "../../lib/http-client.js";
-import { Loader } from "../../lib/loader.js";
-import { Options } from "../../lib/options.js";
-import type { Address, Server } from "../../lib/server.js";
-import { percentile } from "../../lib/statistics.js";
-import { delay, runMain } from "../../lib/support.js";
-import { formatNumber, renderText } from "../../lib/table.js";
-import { freePorts, Group, HOST } from "../contestants.js";
-import { natsMqtt } from "../stores/nats.js";
-import { LOADS, type LoadName, type LoadReport } from "./catalogue.js";
-import { connectLightClient } from "./light-client.js";
+import { Administrator } from "../../lib/accounts.ts";
+import { askOnce, metricOf } from "../../lib/http-client.ts";
+import { Loader } from "../../lib/loader.ts";
+import { Options } from "../../lib/options.ts";
+import type { Address, Server } from "../../lib/server.ts";
+import { percentile } from "../../lib/statistics.ts";
+import { delay, runMain } from "../../lib/support.ts";
+import { formatNumber, renderText } from "../../lib/table.ts";
+import { freePorts, Group, HOST } from "../contestants.ts";
+import { natsMqtt } from "../stores/nats.ts";
+import { LOADS, type LoadName, type LoadReport } from "./catalogue.ts";
+import { connectLightClient } from "./light-client.ts";
 
 /** The load runs alone for this long, so that the node's queues are full when the light clients begin. */
 const LEAD_MS = 3_000;

@@ -1,14 +1,14 @@
 /** Measures the cost of access control against a node without users: permission checks, and logins. */
-import { type Account, Administrator, basic, post } from "../../lib/accounts.js";
-import { askOnce, topicPath } from "../../lib/http-client.js";
-import { threadMeter } from "../../lib/machine.js";
-import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { cpuMeter } from "../clients/meter.js";
-import { MEASURED_BASE } from "../clients/sequence.js";
-import { type Contestant, type Group, LOAD_CPU, type Node, SERVER_CPU } from "../contestants.js";
-import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
-import { OLD, OURS, type Row } from "../report.js";
+import { type Account, Administrator, basic, post } from "../../lib/accounts.ts";
+import { askOnce, topicPath } from "../../lib/http-client.ts";
+import { threadMeter } from "../../lib/machine.ts";
+import { delay, inParallel, waitUntil } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { cpuMeter } from "../clients/meter.ts";
+import { MEASURED_BASE } from "../clients/sequence.ts";
+import { type Contestant, type Group, LOAD_CPU, type Node, SERVER_CPU } from "../contestants.ts";
+import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.ts";
+import { OLD, OURS, type Row } from "../report.ts";
 import {
   contest,
   MARGIN_MS,
@@ -18,8 +18,8 @@ import {
   type Settings,
   timing,
   withLoader,
-} from "../rounds.js";
-import { fanningOut, manyPublishers } from "./mqtt.js";
+} from "../rounds.ts";
+import { fanningOut, manyPublishers } from "./mqtt.ts";
 
 /** The warm-up is long, because the two nodes and their optimising compilers share one core. */
 export const WARM_UP_SECONDS = 7;

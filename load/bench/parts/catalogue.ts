@@ -1,30 +1,30 @@
 /** The benchmarks ("parts") by name, in the order of the results page. */
 
-import { canPin } from "../../lib/children.js";
-import { setDeadline, temporaryIsMemory } from "../../lib/support.js";
-import { renderText } from "../../lib/table.js";
-import { newOverOld, type Row, tableOf } from "../report.js";
-import type { Settings } from "../rounds.js";
-import { grants, logins } from "./access.js";
-import { cluster } from "./cluster.js";
-import { conditional } from "./conditional.js";
-import { pulling } from "./consumers.js";
-import { deployed } from "./deployed.js";
-import { failover } from "./failover.js";
-import { broadcast, pairs, share, streams } from "./fleet.js";
-import { history } from "./history.js";
-import { house } from "./house.js";
-import { http } from "./http.js";
-import { http2, http2Rates } from "./http2.js";
-import { liveApp } from "./live-app.js";
-import { fanout, qos1, qos2 } from "./mqtt.js";
-import { orderedShare } from "./ordered-share.js";
-import { publishers } from "./publishers.js";
-import { burst, heap, writes } from "./resources.js";
-import { series } from "./series.js";
-import { shareBacklog } from "./share-backlog.js";
-import { subscribers } from "./subscribers.js";
-import { denials, revocations } from "./withdrawal.js";
+import { canPin } from "../../lib/children.ts";
+import { setDeadline, temporaryIsMemory } from "../../lib/support.ts";
+import { renderText } from "../../lib/table.ts";
+import { newOverOld, type Row, tableOf } from "../report.ts";
+import type { Settings } from "../rounds.ts";
+import { grants, logins } from "./access.ts";
+import { cluster } from "./cluster.ts";
+import { conditional } from "./conditional.ts";
+import { pulling } from "./consumers.ts";
+import { deployed } from "./deployed.ts";
+import { failover } from "./failover.ts";
+import { broadcast, pairs, share, streams } from "./fleet.ts";
+import { history } from "./history.ts";
+import { house } from "./house.ts";
+import { http } from "./http.ts";
+import { http2, http2Rates } from "./http2.ts";
+import { liveApp } from "./live-app.ts";
+import { fanout, qos1, qos2 } from "./mqtt.ts";
+import { orderedShare } from "./ordered-share.ts";
+import { publishers } from "./publishers.ts";
+import { burst, heap, writes } from "./resources.ts";
+import { series } from "./series.ts";
+import { shareBacklog } from "./share-backlog.ts";
+import { subscribers } from "./subscribers.ts";
+import { denials, revocations } from "./withdrawal.ts";
 
 export const PARTS = {
   house,

@@ -1,7 +1,7 @@
 /** Measures one publisher on a cluster of three nodes that sync each message before they acknowledge it. */
-import { delay } from "../../lib/support.js";
-import type { PublishArgs, PublishReport } from "../loaders/publish.js";
-import { type Columns, CPU, LATENCY } from "../report.js";
+import { delay } from "../../lib/support.ts";
+import type { PublishArgs, PublishReport } from "../loaders/publish.ts";
+import { type Columns, CPU, LATENCY } from "../report.ts";
 import {
   contest,
   type Measure,
@@ -12,10 +12,10 @@ import {
   timing,
   warmUpFor,
   warmUpMsOf,
-} from "../rounds.js";
-import { jangadaStore } from "../stores/jangada.js";
-import { nats } from "../stores/nats.js";
-import { judgeAnswers, type Store } from "../stores/store.js";
+} from "../rounds.ts";
+import { jangadaStore } from "../stores/jangada.ts";
+import { nats } from "../stores/nats.ts";
+import { judgeAnswers, type Store } from "../stores/store.ts";
 
 const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "CPU time each", ...CPU };
 /** A pause after each run, during which the servers finish writing and compacting. */

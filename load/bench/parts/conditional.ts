@@ -1,12 +1,12 @@
 /** Measures conditional writes (compare-and-swap) on three nodes. */
-import { delay } from "../../lib/support.js";
-import type { ConditionalArgs, ConditionalReport } from "../loaders/conditional.js";
-import { CPU, LATENCY } from "../report.js";
-import { contest, type Measure, type Part, runLoader, type Settings, timing, warmUpMsOf } from "../rounds.js";
-import { jangadaBuckets } from "../stores/jangada.js";
-import { natsBuckets } from "../stores/nats.js";
-import type { Buckets } from "../stores/store.js";
-import { SETTLE_MS } from "./cluster.js";
+import { delay } from "../../lib/support.ts";
+import type { ConditionalArgs, ConditionalReport } from "../loaders/conditional.ts";
+import { CPU, LATENCY } from "../report.ts";
+import { contest, type Measure, type Part, runLoader, type Settings, timing, warmUpMsOf } from "../rounds.ts";
+import { jangadaBuckets } from "../stores/jangada.ts";
+import { natsBuckets } from "../stores/nats.ts";
+import type { Buckets } from "../stores/store.ts";
+import { SETTLE_MS } from "./cluster.ts";
 
 let runs = 0;
 

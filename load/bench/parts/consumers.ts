@@ -1,7 +1,7 @@
 /** Measures how fast a consumer's workers finish jobs, compared with NATS JetStream. */
-import { delay } from "../../lib/support.js";
-import type { FillArgs, WorkArgs, WorkReport } from "../loaders/jobs.js";
-import { CPU, type Sample } from "../report.js";
+import { delay } from "../../lib/support.ts";
+import type { FillArgs, WorkArgs, WorkReport } from "../loaders/jobs.ts";
+import { CPU, type Sample } from "../report.ts";
 import {
   contest,
   MARGIN_MS,
@@ -12,10 +12,10 @@ import {
   warmUpFor,
   warmUpMsOf,
   withLoader,
-} from "../rounds.js";
-import { jangadaQueue } from "../stores/jangada.js";
-import { natsQueue } from "../stores/nats.js";
-import type { Queue } from "../stores/store.js";
+} from "../rounds.ts";
+import { jangadaQueue } from "../stores/jangada.ts";
+import { natsQueue } from "../stores/nats.ts";
+import type { Queue } from "../stores/store.ts";
 
 /** The rate that sizes the first backlog, in jobs a second. */
 const ASSUMED_RATE = 4_000;

@@ -1,12 +1,12 @@
 /** Measures three nodes under realistic conditions, with network latency between them and with disks that take time to sync. */
-import { percentile } from "../../lib/statistics.js";
-import { formatNumber } from "../../lib/table.js";
-import type { Contestant, Group } from "../contestants.js";
-import { Delayer, type Delays, type Probed } from "../deployed/delays.js";
-import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
-import type { PublishArgs, PublishReport } from "../loaders/publish.js";
-import type { ScheduledArgs } from "../loaders/scheduled.js";
-import { CPU, LATENCY, OLD, OURS, type Sample } from "../report.js";
+import { percentile } from "../../lib/statistics.ts";
+import { formatNumber } from "../../lib/table.ts";
+import type { Contestant, Group } from "../contestants.ts";
+import { Delayer, type Delays, type Probed } from "../deployed/delays.ts";
+import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.ts";
+import type { PublishArgs, PublishReport } from "../loaders/publish.ts";
+import type { ScheduledArgs } from "../loaders/scheduled.ts";
+import { CPU, LATENCY, OLD, OURS, type Sample } from "../report.ts";
 import {
   type Contest,
   contest,
@@ -15,11 +15,11 @@ import {
   runLoader,
   type Settings,
   timing,
-} from "../rounds.js";
-import { jangadaMembers } from "../stores/jangada.js";
-import { natsMembers } from "../stores/nats.js";
-import { at, judgeAnswers, type Members, NODES, type Site } from "../stores/store.js";
-import { judgeQos2 } from "./mqtt.js";
+} from "../rounds.ts";
+import { jangadaMembers } from "../stores/jangada.ts";
+import { natsMembers } from "../stores/nats.ts";
+import { at, judgeAnswers, type Members, NODES, type Site } from "../stores/store.ts";
+import { judgeQos2 } from "./mqtt.ts";
 
 interface Deployment extends Members {
   readonly delays: Delays;

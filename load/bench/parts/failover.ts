@@ -1,13 +1,13 @@
 /** Measures how long a cluster of three nodes acknowledges no writes after its leader is killed. */
-import { delay } from "../../lib/support.js";
-import { follow, machineMs } from "../clients/schedule.js";
-import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.js";
-import type { Group } from "../contestants.js";
-import type { Columns, Sample } from "../report.js";
-import { contest, type Measure, PAYLOAD_BYTES, type Part } from "../rounds.js";
-import { jangadaReplicas } from "../stores/jangada.js";
-import { natsReplicas } from "../stores/nats.js";
-import { at, type FollowerClient, type Replicas } from "../stores/store.js";
+import { delay } from "../../lib/support.ts";
+import { follow, machineMs } from "../clients/schedule.ts";
+import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.ts";
+import type { Group } from "../contestants.ts";
+import type { Columns, Sample } from "../report.ts";
+import { contest, type Measure, PAYLOAD_BYTES, type Part } from "../rounds.ts";
+import { jangadaReplicas } from "../stores/jangada.ts";
+import { natsReplicas } from "../stores/nats.ts";
+import { at, type FollowerClient, type Replicas } from "../stores/store.ts";
 
 const SECONDS = 20;
 /** Messages per second. New messages do not wait for earlier ones, so retries do not lengthen the outage. */

@@ -1,8 +1,8 @@
 /** Measures many clients that each send little, in four workloads of several sizes, on one node and on three. */
 
-import { peakResidentMib } from "../../lib/machine.js";
-import type { Address } from "../../lib/server.js";
-import { formatNumber } from "../../lib/table.js";
+import { peakResidentMib } from "../../lib/machine.ts";
+import type { Address } from "../../lib/server.ts";
+import { formatNumber } from "../../lib/table.ts";
 import {
   type Broker,
   builds,
@@ -12,11 +12,11 @@ import {
   floor,
   mochi,
   mosquitto,
-} from "../contestants.js";
-import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
-import type { Plan, Shape } from "../loaders/fleet/plan.js";
-import type { DialectName } from "../loaders/fleet/stream-clients.js";
-import { type Columns, LATENCY, type Row } from "../report.js";
+} from "../contestants.ts";
+import type { FleetArgs, FleetReport } from "../loaders/fleet/main.ts";
+import type { Plan, Shape } from "../loaders/fleet/plan.ts";
+import type { DialectName } from "../loaders/fleet/stream-clients.ts";
+import { type Columns, LATENCY, type Row } from "../report.ts";
 import {
   contest,
   type Measure,
@@ -25,8 +25,8 @@ import {
   type Section,
   type Settings,
   warmUpFor,
-} from "../rounds.js";
-import { leaderOf, startThree } from "../stores/jangada.js";
+} from "../rounds.ts";
+import { leaderOf, startThree } from "../stores/jangada.ts";
 
 const WARM_UP_SECONDS = 10;
 /** The minimum publishes per second of a warm-up. At a lower rate, V8 would take hours to optimise a server. */

@@ -1,12 +1,12 @@
 /** Measures the disk space that compressed readings use, and the time to read them. */
-import { metricOf } from "../../lib/http-client.js";
-import type { Server } from "../../lib/server.js";
-import { formatNumber } from "../../lib/table.js";
-import { builds, type Group } from "../contestants.js";
-import { fill } from "../history/fill.js";
-import { HistoryReader, KEEP_ALL, settle } from "../history/reader.js";
-import type { Sample } from "../report.js";
-import { contest, type Part } from "../rounds.js";
+import { metricOf } from "../../lib/http-client.ts";
+import type { Server } from "../../lib/server.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { builds, type Group } from "../contestants.ts";
+import { fill } from "../history/fill.ts";
+import { HistoryReader, KEEP_ALL, settle } from "../history/reader.ts";
+import type { Sample } from "../report.ts";
+import { contest, type Part } from "../rounds.ts";
 
 const DEVICES = 2_000;
 const READINGS = 1_000;

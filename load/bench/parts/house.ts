@@ -1,11 +1,11 @@
 /** Measures the disk writes, CPU usage and memory of a broker that serves the devices of one house. */
-import { groupBy } from "../../lib/support.js";
-import { type Broker, type Contestant, mosquitto } from "../contestants.js";
-import type { Columns, Row } from "../report.js";
-import { contest, type Part, type Settings } from "../rounds.js";
-import { natsMqtt } from "../stores/nats.js";
-import { at } from "../stores/store.js";
-import { measureWrites, onCountedDisk, pairsOf, preallocatedNodes } from "./resources.js";
+import { groupBy } from "../../lib/support.ts";
+import { type Broker, type Contestant, mosquitto } from "../contestants.ts";
+import type { Columns, Row } from "../report.ts";
+import { contest, type Part, type Settings } from "../rounds.ts";
+import { natsMqtt } from "../stores/nats.ts";
+import { at } from "../stores/store.ts";
+import { measureWrites, onCountedDisk, pairsOf, preallocatedNodes } from "./resources.ts";
 
 const DEVICES = 50;
 /** The length of a run, which is twice the 30 s after which Linux writes back a dirty page. */

@@ -3,19 +3,19 @@
  * few of the streams are parsed, to check that the messages are really delivered.
  */
 
-import type { Loader } from "../../lib/loader.js";
-import { exitedChildrenCpuSeconds } from "../../lib/machine.js";
-import type { Address } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { cpuMeter } from "../clients/meter.js";
-import type { PostRoute } from "../clients/post.js";
-import { MEASURED_BASE, ordersDiffer, type SequenceReport, WARM_UP_BASE } from "../clients/sequence.js";
-import { hasWrk, runWrk } from "../clients/wrk.js";
-import { fastify, jangada, LOAD_CPU } from "../contestants.js";
-import type { Answers, HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
-import type { SseDrainReport } from "../loaders/sse-drain.js";
-import { LATENCY, overloaded } from "../report.js";
+import type { Loader } from "../../lib/loader.ts";
+import { exitedChildrenCpuSeconds } from "../../lib/machine.ts";
+import type { Address } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { cpuMeter } from "../clients/meter.ts";
+import type { PostRoute } from "../clients/post.ts";
+import { MEASURED_BASE, ordersDiffer, type SequenceReport, WARM_UP_BASE } from "../clients/sequence.ts";
+import { hasWrk, runWrk } from "../clients/wrk.ts";
+import { fastify, jangada, LOAD_CPU } from "../contestants.ts";
+import type { Answers, HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.ts";
+import type { SseDrainReport } from "../loaders/sse-drain.ts";
+import { LATENCY, overloaded } from "../report.ts";
 import {
   type Contest,
   contestEach,
@@ -27,7 +27,7 @@ import {
   type Settings,
   warmUpMsOf,
   withLoader,
-} from "../rounds.js";
+} from "../rounds.ts";
 
 const TOPIC = "/topics/bench%2Fhttp";
 const CONNECTIONS = 50;

@@ -1,11 +1,11 @@
 /** Compares event streams over HTTP/2 with HTTP/1.1 over TLS and with Centrifugo, at full and at fixed rates. */
-import { threadMeter } from "../../lib/machine.js";
-import { delay } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
-import { PAYLOAD } from "../clients/post.js";
-import { machineMs, type Schedule } from "../clients/schedule.js";
-import { MEASURED_BASE } from "../clients/sequence.js";
+import { threadMeter } from "../../lib/machine.ts";
+import { delay } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.ts";
+import { PAYLOAD } from "../clients/post.ts";
+import { machineMs, type Schedule } from "../clients/schedule.ts";
+import { MEASURED_BASE } from "../clients/sequence.ts";
 import {
   builds,
   type Contestant,
@@ -13,10 +13,10 @@ import {
   LOAD_CPU,
   SERVER_CPU,
   startCentrifugo,
-} from "../contestants.js";
-import { DIALECTS, POOL_MAX } from "../loaders/fleet/stream-clients.js";
-import type { Answers, ScheduleArgs } from "../loaders/http-load.js";
-import { CPU, LATENCY } from "../report.js";
+} from "../contestants.ts";
+import { DIALECTS, POOL_MAX } from "../loaders/fleet/stream-clients.ts";
+import type { Answers, ScheduleArgs } from "../loaders/http-load.ts";
+import { CPU, LATENCY } from "../report.ts";
 import {
   contest,
   contestEach,
@@ -27,8 +27,8 @@ import {
   type Settings,
   warmUpMsOf,
   withLoader,
-} from "../rounds.js";
-import { proveStreams, type Site, streaming } from "./http.js";
+} from "../rounds.ts";
+import { proveStreams, type Site, streaming } from "./http.ts";
 
 const TOPIC = "bench-http2";
 /** The number of streams on one connection, as in a browser with many tabs. */

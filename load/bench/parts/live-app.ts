@@ -1,12 +1,12 @@
 /** Measures the three versions of the live app in load/bench/demo, over a range of client counts. */
-import { parseAddress } from "../../lib/server.js";
-import { freePort, groupBy } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { type Panel, PENS } from "../chart.js";
-import { builds, type Contestant, type Group, HOST, installed, SERVER_CPU } from "../contestants.js";
-import { type Figure, LATENCY, proofOf, type Row, rangeOf } from "../report.js";
-import { contest, type Part, warmUpMsOf } from "../rounds.js";
-import { type Site, streaming } from "./http.js";
+import { parseAddress } from "../../lib/server.ts";
+import { freePort, groupBy } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { type Panel, PENS } from "../chart.ts";
+import { builds, type Contestant, type Group, HOST, installed, SERVER_CPU } from "../contestants.ts";
+import { type Figure, LATENCY, proofOf, type Row, rangeOf } from "../report.ts";
+import { contest, type Part, warmUpMsOf } from "../rounds.ts";
+import { type Site, streaming } from "./http.ts";
 
 const BROWSERS = [10, 100, 1_000, 3_000];
 const WARM_UP_BROWSERS = 30;

@@ -1,8 +1,8 @@
 /** Compares MQTT brokers: fan-out at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
-import type { Account } from "../../lib/accounts.js";
-import type { Address } from "../../lib/server.js";
-import { formatNumber } from "../../lib/table.js";
-import { MEASURED_BASE, ordersDiffer } from "../clients/sequence.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { Address } from "../../lib/server.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { MEASURED_BASE, ordersDiffer } from "../clients/sequence.ts";
 import {
   aedes,
   type Broker,
@@ -12,11 +12,11 @@ import {
   LOAD_CPU,
   mochi,
   mosquitto,
-} from "../contestants.js";
-import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.js";
-import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
-import type { PublishArgs, PublishReport } from "../loaders/publish.js";
-import { CPU, LATENCY, overloaded, type Row } from "../report.js";
+} from "../contestants.ts";
+import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.ts";
+import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.ts";
+import type { PublishArgs, PublishReport } from "../loaders/publish.ts";
+import { CPU, LATENCY, overloaded, type Row } from "../report.ts";
 import {
   contest,
   type Measure,
@@ -26,10 +26,10 @@ import {
   timing,
   warmUpFor,
   warmUpMsOf,
-} from "../rounds.js";
-import { leaderOf, startThree } from "../stores/jangada.js";
-import { natsMqtt } from "../stores/nats.js";
-import { at, judgeAnswers, NODES } from "../stores/store.js";
+} from "../rounds.ts";
+import { leaderOf, startThree } from "../stores/jangada.ts";
+import { natsMqtt } from "../stores/nats.ts";
+import { at, judgeAnswers, NODES } from "../stores/store.ts";
 
 const SAMPLES = 3;
 /** The most deliveries in flight at QoS 0. */

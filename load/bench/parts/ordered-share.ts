@@ -1,10 +1,10 @@
 /** Compares the highest rate of an ordered shared subscription with that of an unordered one, in turns on one node. */
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { formatNumber } from "../../lib/table.js";
-import { jangada, LOAD_CPU, type Node } from "../contestants.js";
-import type { ShareRateArgs, ShareRateReport } from "../loaders/share-rate.js";
-import { overloaded } from "../report.js";
-import { contest, type Measure, type Part, runLoader, warmUpMsOf } from "../rounds.js";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { jangada, LOAD_CPU, type Node } from "../contestants.ts";
+import type { ShareRateArgs, ShareRateReport } from "../loaders/share-rate.ts";
+import { overloaded } from "../report.ts";
+import { contest, type Measure, type Part, runLoader, warmUpMsOf } from "../rounds.ts";
 
 const KEYS = 1_000;
 const SUBSCRIBERS = 10;

@@ -1,18 +1,18 @@
 /** Measures what recording the publisher of each message costs an authenticated fleet, in disk space and CPU time. */
 import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { Administrator } from "../../lib/accounts.js";
-import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address, Server } from "../../lib/server.js";
-import { inParallel, seededRandom } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { cpuMeter } from "../clients/meter.js";
-import { type Contestant, SERVER_CPU } from "../contestants.js";
-import { readingsOf } from "../history/fill.js";
-import { KEEP_ALL, settle } from "../history/reader.js";
-import { OURS } from "../report.js";
-import { contest, type Measure, type Part } from "../rounds.js";
+import { Administrator } from "../../lib/accounts.ts";
+import { PUBACK, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address, Server } from "../../lib/server.ts";
+import { inParallel, seededRandom } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { cpuMeter } from "../clients/meter.ts";
+import { type Contestant, SERVER_CPU } from "../contestants.ts";
+import { readingsOf } from "../history/fill.ts";
+import { KEEP_ALL, settle } from "../history/reader.ts";
+import { OURS } from "../report.ts";
+import { contest, type Measure, type Part } from "../rounds.ts";
 
 const DEVICES = 2_000;
 const WARM_UP_MESSAGES = 50_000;

@@ -1,20 +1,20 @@
 /** Measures the bytes that a node writes to disk, keeps in memory and allocates. Other load on the machine hardly affects these figures. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import { output, peakResidentMib } from "../../lib/machine.js";
-import { builtFile } from "../../lib/paths.js";
-import type { Server } from "../../lib/server.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { coreMeter } from "../clients/meter.js";
-import { type Broker, type Build, builds, type Contestant } from "../contestants.js";
-import { fill } from "../history/fill.js";
-import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
-import { MEASURING, type Plan } from "../loaders/fleet/plan.js";
-import type { Row } from "../report.js";
-import { type DiskCounter, loopDeviceUnavailable, mountCountedDisk } from "../resources/counted-disk.js";
-import type { HeapReading } from "../resources/heap-probe.js";
-import { contest, MARGIN_MS, type Measure, type Part, type Settings, withLoader } from "../rounds.js";
+import { output, peakResidentMib } from "../../lib/machine.ts";
+import { builtFile } from "../../lib/paths.ts";
+import type { Server } from "../../lib/server.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { coreMeter } from "../clients/meter.ts";
+import { type Broker, type Build, builds, type Contestant } from "../contestants.ts";
+import { fill } from "../history/fill.ts";
+import type { FleetArgs, FleetReport } from "../loaders/fleet/main.ts";
+import { MEASURING, type Plan } from "../loaders/fleet/plan.ts";
+import type { Row } from "../report.ts";
+import { type DiskCounter, loopDeviceUnavailable, mountCountedDisk } from "../resources/counted-disk.ts";
+import type { HeapReading } from "../resources/heap-probe.ts";
+import { contest, MARGIN_MS, type Measure, type Part, type Settings, withLoader } from "../rounds.ts";
 
 const DAY_SECONDS = 86_400;
 const WARM_UP_SECONDS = 10;

@@ -1,11 +1,11 @@
 /** Measures how fast the workers of a shared subscription drain a backlog, compared with a NATS JetStream consumer. */
-import { formatNumber } from "../../lib/table.js";
-import type { DrainArgs, FillArgs } from "../loaders/backlog.js";
-import { CPU, type Row, type Sample } from "../report.js";
-import { contest, type Measure, PAYLOAD_BYTES, type Part, type Settings, withLoader } from "../rounds.js";
-import { jangadaBacklogs } from "../stores/jangada.js";
-import { natsBacklogs } from "../stores/nats.js";
-import type { Backlog, Backlogs, Crew } from "../stores/store.js";
+import { formatNumber } from "../../lib/table.ts";
+import type { DrainArgs, FillArgs } from "../loaders/backlog.ts";
+import { CPU, type Row, type Sample } from "../report.ts";
+import { contest, type Measure, PAYLOAD_BYTES, type Part, type Settings, withLoader } from "../rounds.ts";
+import { jangadaBacklogs } from "../stores/jangada.ts";
+import { natsBacklogs } from "../stores/nats.ts";
+import type { Backlog, Backlogs, Crew } from "../stores/store.ts";
 
 const TIMEOUT_MS = 900_000;
 const LARGE_BYTES = 100_000;

@@ -1,18 +1,18 @@
 /** Measures a server's CPU usage, memory and network traffic over time, while more and more mosquitto_sub processes subscribe. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { missingPrograms, runCommand } from "../../lib/commands.js";
-import { Loader } from "../../lib/loader.js";
-import { median, sum } from "../../lib/statistics.js";
-import { delay, groupBy } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import type { Curve, Panel } from "../chart.js";
-import { coreMeter } from "../clients/meter.js";
-import { type Broker, builds, type Contestant, type Group, mosquitto } from "../contestants.js";
-import type { PublishArgs, SubscribeArgs } from "../loaders/mosquitto-subs.js";
-import { type Columns, OURS, type Row } from "../report.js";
-import { contest, MARGIN_MS, type Measure, PAYLOAD_BYTES, type Part, type Settings } from "../rounds.js";
-import { RESERVE_BYTES } from "./resources.js";
+import { missingPrograms, runCommand } from "../../lib/commands.ts";
+import { Loader } from "../../lib/loader.ts";
+import { median, sum } from "../../lib/statistics.ts";
+import { delay, groupBy } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import type { Curve, Panel } from "../chart.ts";
+import { coreMeter } from "../clients/meter.ts";
+import { type Broker, builds, type Contestant, type Group, mosquitto } from "../contestants.ts";
+import type { PublishArgs, SubscribeArgs } from "../loaders/mosquitto-subs.ts";
+import { type Columns, OURS, type Row } from "../report.ts";
+import { contest, MARGIN_MS, type Measure, PAYLOAD_BYTES, type Part, type Settings } from "../rounds.ts";
+import { RESERVE_BYTES } from "./resources.ts";
 
 const COUNTS = [0, 100, 1_000];
 /** The measured time for each number of subscribers, and the wait after a server's start. */

@@ -1,14 +1,14 @@
 /** Measures the cost of deny rules and of revocations, each against the same node without them. */
 import { randomBytes } from "node:crypto";
 import { SignJWT } from "jose";
-import { type Account, Administrator } from "../../lib/accounts.js";
-import { inParallel } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { type Contestant, SERVER_CPU } from "../contestants.js";
-import { OURS } from "../report.js";
-import { contest, type Part } from "../rounds.js";
-import { type Entrance, loggingIn, WARM_UP_SECONDS } from "./access.js";
-import { fanningOut } from "./mqtt.js";
+import { type Account, Administrator } from "../../lib/accounts.ts";
+import { inParallel } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { type Contestant, SERVER_CPU } from "../contestants.ts";
+import { OURS } from "../report.ts";
+import { contest, type Part } from "../rounds.ts";
+import { type Entrance, loggingIn, WARM_UP_SECONDS } from "./access.ts";
+import { fanningOut } from "./mqtt.ts";
 
 const DENY_RULES = 10;
 const REVOCATIONS = 100_000;

@@ -6,7 +6,7 @@
  */
 import { constants, fstatSync, openSync, write } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { PacketReader, PUBLISH, packet, pubackPacket, readPublish } from "../../lib/mqtt-packets.js";
+import { PacketReader, PUBLISH, packet, pubackPacket, readPublish } from "../../lib/mqtt-packets.ts";
 
 const CONNECT = 1;
 const SUBSCRIBE = 8;

@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { isRoot, missingPrograms, runCommand, type UndoList } from "../../lib/commands.js";
+import { isRoot, missingPrograms, runCommand, type UndoList } from "../../lib/commands.ts";
 
 /** The size of the disk. A node sets some disk space aside in a file, and on a larger disk it would take minutes to write that file. */
 const DISK_BYTES = 2 * 1024 ** 3;

@@ -1,9 +1,9 @@
 /** Builds the results page and its charts from saved samples. The output does not depend on the machine. */
-import { groupBy } from "../../lib/support.js";
-import { formatNumber, markdownTable } from "../../lib/table.js";
-import { tableOf } from "../costs/table.js";
-import { NO_DIFFERENCE } from "../report.js";
-import type { Part, Section } from "../rounds.js";
+import { groupBy } from "../../lib/support.ts";
+import { formatNumber, markdownTable } from "../../lib/table.ts";
+import { tableOf } from "../costs/table.ts";
+import { NO_DIFFERENCE } from "../report.ts";
+import type { Part, Section } from "../rounds.ts";
 import {
   COSTS_FILE,
   type Costs,
@@ -11,8 +11,8 @@ import {
   type Measurements,
   RESULTS_DIRECTORY,
   SAMPLES_FILE,
-} from "./samples.js";
-import { remarksOf, sectionChart, sectionTable, summaryRows } from "./section.js";
+} from "./samples.ts";
+import { remarksOf, sectionChart, sectionTable, summaryRows } from "./section.ts";
 
 export const PAGE_FILE = "load/RESULTS.md";
 

@@ -1,8 +1,8 @@
 /** Reads and writes the samples from which the results page is drawn. */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Line } from "../costs/table.js";
-import type { Row } from "../report.js";
+import type { Line } from "../costs/table.ts";
+import type { Row } from "../report.ts";
 
 /** The directory of the samples and charts. It is under docs/, so that saving results does not count as a change to the measured code. */
 export const RESULTS_DIRECTORY = "docs/results";

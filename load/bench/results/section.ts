@@ -1,7 +1,7 @@
 /** Turns one workload's samples into its table, its chart and its rows of the summary. */
-import { groupBy } from "../../lib/support.js";
-import { markdownTable } from "../../lib/table.js";
-import { type Panel, type Pen, svgOf } from "../chart.js";
+import { groupBy } from "../../lib/support.ts";
+import { markdownTable } from "../../lib/table.ts";
+import { type Panel, type Pen, svgOf } from "../chart.ts";
 import {
   bestOf,
   type Figure,
@@ -15,8 +15,8 @@ import {
   type Row,
   rangeOf,
   verdictOf,
-} from "../report.js";
-import type { Section } from "../rounds.js";
+} from "../report.ts";
+import type { Section } from "../rounds.ts";
 
 /** If the single-threaded load generator uses this fraction of a core or more, it may be what limits the result. */
 const BUSY_LOAD_CPU = 0.8;

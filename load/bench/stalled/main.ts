@@ -6,20 +6,20 @@
  *
  *   npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]
  */
-import { canPin } from "../../lib/children.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { Loader } from "../../lib/loader.js";
-import { peakResidentMib } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { type Server, startServer } from "../../lib/server.js";
-import { delay, runMain, setDeadline, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { MEASURED_BASE, numberedPayload } from "../clients/sequence.js";
-import { LOAD_CPU, SERVER_CPU } from "../contestants.js";
-import type { MqttDrainReport } from "../loaders/mqtt-drain.js";
-import type { SseDrainReport } from "../loaders/sse-drain.js";
-import { MARGIN_MS } from "../rounds.js";
+import { canPin } from "../../lib/children.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { Loader } from "../../lib/loader.ts";
+import { peakResidentMib } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { type Server, startServer } from "../../lib/server.ts";
+import { delay, runMain, setDeadline, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText } from "../../lib/table.ts";
+import { MEASURED_BASE, numberedPayload } from "../clients/sequence.ts";
+import { LOAD_CPU, SERVER_CPU } from "../contestants.ts";
+import type { MqttDrainReport } from "../loaders/mqtt-drain.ts";
+import type { SseDrainReport } from "../loaders/sse-drain.ts";
+import { MARGIN_MS } from "../rounds.ts";
 import {
   isAsFast,
   kernelHeldShare,
@@ -28,7 +28,7 @@ import {
   type PhaseLatency,
   type Stallable,
   TOPIC,
-} from "./receivers.js";
+} from "./receivers.ts";
 
 const RESIDENT_MIB_MAX = 400;
 const CATCH_UP_MS_MAX = 60_000;

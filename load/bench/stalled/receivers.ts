@@ -1,12 +1,12 @@
 /** The subscribers whose messages are checked and timed one by one. */
-import { Numbering } from "../../campaigns/harness/deliveries.js";
-import { topicPath } from "../../lib/http-client.js";
-import { bytesInKernel } from "../../lib/machine.js";
-import { openMqttDrain } from "../../lib/mqtt-socket.js";
-import type { Server } from "../../lib/server.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { MEASURED_BASE, readSequence, SEQUENCE_AT, sequenceIn } from "../clients/sequence.js";
+import { Numbering } from "../../campaigns/harness/deliveries.ts";
+import { topicPath } from "../../lib/http-client.ts";
+import { bytesInKernel } from "../../lib/machine.ts";
+import { openMqttDrain } from "../../lib/mqtt-socket.ts";
+import type { Server } from "../../lib/server.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { MEASURED_BASE, readSequence, SEQUENCE_AT, sequenceIn } from "../clients/sequence.ts";
 
 export const TOPIC = "load/stalled";
 

@@ -1,14 +1,14 @@
 /** Starts a Jangada cluster with default settings, so a majority syncs every write before it is acknowledged. */
-import { Administrator, post } from "../../lib/accounts.js";
-import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
-import { IDLE_TRANSACTION } from "../../lib/retained-api.js";
-import type { Address, Server } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
-import { mqttWorker } from "../clients/backlog-workers.js";
-import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.js";
-import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.js";
-import type { Settings } from "../rounds.js";
+import { Administrator, post } from "../../lib/accounts.ts";
+import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.ts";
+import { IDLE_TRANSACTION } from "../../lib/retained-api.ts";
+import type { Address, Server } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { mqttWorker } from "../clients/backlog-workers.ts";
+import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.ts";
+import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.ts";
+import type { Settings } from "../rounds.ts";
 import {
   at,
   type Backlogs,
@@ -23,7 +23,7 @@ import {
   type Replicas,
   type Site,
   type Store,
-} from "./store.js";
+} from "./store.ts";
 
 const LEADER_MS = 20_000;
 /** The most messages that a check reads back from every node. Longer topics are only counted. */

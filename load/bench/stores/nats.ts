@@ -12,10 +12,10 @@ import {
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import { findProgram } from "../../lib/paths.js";
-import type { Address } from "../../lib/server.js";
-import { delay, waitUntil } from "../../lib/support.js";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import { findProgram } from "../../lib/paths.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
 import {
   type Broker,
   type Contestant,
@@ -25,7 +25,7 @@ import {
   installed,
   SERVER_CPU,
   type Setup,
-} from "../contestants.js";
+} from "../contestants.ts";
 import {
   at,
   type Backlogs,
@@ -40,7 +40,7 @@ import {
   type Replicas,
   type Site,
   type Store,
-} from "./store.js";
+} from "./store.ts";
 
 const CURRENT_MS = 10_000;
 const REQUEST_MS = 10_000;

@@ -1,10 +1,10 @@
 /** The interfaces through which the benchmarks use a cluster, and check what it has stored. */
-import type { Account } from "../../lib/accounts.js";
-import type { Child } from "../../lib/children.js";
-import type { Address } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
-import type { Protocol } from "../clients/publisher.js";
-import type { PublishReport } from "../loaders/publish.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { Child } from "../../lib/children.ts";
+import type { Address } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
+import type { Protocol } from "../clients/publisher.ts";
+import type { PublishReport } from "../loaders/publish.ts";
 
 export const NODES = 3;
 /** How long to wait for replicas, which apply a write a little later than they acknowledge it. */

@@ -1,9 +1,9 @@
 /** Checks alarms after a restore. A raised alarm must not be raised again, and a sensor must not count as silent during the downtime. */
 import { strict as assert } from "node:assert";
-import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
-import type { Cluster } from "../../lib/cluster.js";
-import { untilEqual } from "../harness/campaign.js";
-import { PREFIX } from "./transactions.js";
+import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import { untilEqual } from "../harness/campaign.ts";
+import { PREFIX } from "./transactions.ts";
 
 const [FRIDGE, SENSOR] = [`${PREFIX}fridge`, `${PREFIX}sensor`];
 const SILENT_MS = 5_000;

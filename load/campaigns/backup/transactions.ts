@@ -3,8 +3,8 @@
  * Versions, idempotency keys and job receipts from after the backup must not be accepted.
  */
 import { strict as assert } from "node:assert";
-import { recordsOf } from "../../lib/ask-cluster.js";
-import type { Cluster } from "../../lib/cluster.js";
+import { recordsOf } from "../../lib/ask-cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
 import {
   type Ask,
   bodyOf,
@@ -16,7 +16,7 @@ import {
   readValue,
   repeatable,
   writing,
-} from "../../lib/retained-api.js";
+} from "../../lib/retained-api.ts";
 import {
   addJobs,
   askAt,
@@ -25,7 +25,7 @@ import {
   scheduling,
   takeJob,
   waitForTransactions,
-} from "../harness/probes.js";
+} from "../harness/probes.ts";
 
 export const PREFIX = "shop/";
 const VALUE = `${PREFIX}value`;

@@ -2,10 +2,10 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { findProgram } from "../../lib/paths.js";
-import { startServer } from "../../lib/server.js";
-import { accepts, freePort, waitUntil } from "../../lib/support.js";
+import { Child } from "../../lib/children.ts";
+import { findProgram } from "../../lib/paths.ts";
+import { startServer } from "../../lib/server.ts";
+import { accepts, freePort, waitUntil } from "../../lib/support.ts";
 
 export const PATIENCE_MS = 60_000;
 

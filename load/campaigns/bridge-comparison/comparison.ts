@@ -1,12 +1,12 @@
 /** Runs one comparison, in which mosquitto's bridge and Jangada's get the same configuration and the same events. */
 import { join } from "node:path";
-import { TcpProxy } from "../../lib/tcp-proxy.js";
-import { Campaign, type Log } from "../harness/campaign.js";
-import { type Broker, mosquittoIn, nodeIn } from "./brokers.js";
-import { Judge } from "./judge.js";
-import { bridgeLines, LINE_SETS, type Protocol, type SetName } from "./lines.js";
-import { Pair } from "./pair.js";
-import { type Fault, scriptOf, wordsOf } from "./script.js";
+import { TcpProxy } from "../../lib/tcp-proxy.ts";
+import { Campaign, type Log } from "../harness/campaign.ts";
+import { type Broker, mosquittoIn, nodeIn } from "./brokers.ts";
+import { Judge } from "./judge.ts";
+import { bridgeLines, LINE_SETS, type Protocol, type SetName } from "./lines.ts";
+import { Pair } from "./pair.ts";
+import { type Fault, scriptOf, wordsOf } from "./script.ts";
 
 export interface Plan {
   readonly set: SetName;

@@ -1,7 +1,7 @@
 /** Compares the messages that mosquitto's bridge and Jangada's bridge delivered at each end in each step. It does no I/O. */
 import { isDeepStrictEqual } from "node:util";
-import { ENDS, type End, type LineSet, NOTICES, type Protocol } from "./lines.js";
-import type { Publish, Step } from "./script.js";
+import { ENDS, type End, type LineSet, NOTICES, type Protocol } from "./lines.ts";
+import type { Publish, Step } from "./script.ts";
 
 export interface Heard {
   readonly topic: string;

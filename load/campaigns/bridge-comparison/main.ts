@@ -6,13 +6,13 @@
  *   npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds 2] [--seed N]
  *     [--old DIR]
  */
-import { Options } from "../../lib/options.js";
-import { builtFile } from "../../lib/paths.js";
-import { runMain, setDeadline } from "../../lib/support.js";
-import { inDirectory } from "../harness/campaign.js";
-import { compare } from "./comparison.js";
-import { LINE_SETS, PROTOCOLS, type Protocol, type SetName } from "./lines.js";
-import { FAULTS } from "./script.js";
+import { Options } from "../../lib/options.ts";
+import { builtFile } from "../../lib/paths.ts";
+import { runMain, setDeadline } from "../../lib/support.ts";
+import { inDirectory } from "../harness/campaign.ts";
+import { compare } from "./comparison.ts";
+import { LINE_SETS, PROTOCOLS, type Protocol, type SetName } from "./lines.ts";
+import { FAULTS } from "./script.ts";
 
 const ROUND_MS_MAX = 600_000;
 

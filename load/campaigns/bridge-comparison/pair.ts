@@ -1,11 +1,11 @@
 /** Runs one bridge between a local broker and a remote mosquitto. It performs the test's steps, and records what each broker receives. */
 import mqtt, { type MqttClient } from "mqtt";
-import { delay, waitUntil } from "../../lib/support.js";
-import type { TcpProxy } from "../../lib/tcp-proxy.js";
-import { type Broker, PATIENCE_MS } from "./brokers.js";
-import type { Heard, Seen } from "./judge.js";
-import { ENDS, type End, fenceOf, type LineSet } from "./lines.js";
-import type { Publish, Step } from "./script.js";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { TcpProxy } from "../../lib/tcp-proxy.ts";
+import { type Broker, PATIENCE_MS } from "./brokers.ts";
+import type { Heard, Seen } from "./judge.ts";
+import { ENDS, type End, fenceOf, type LineSet } from "./lines.ts";
+import type { Publish, Step } from "./script.ts";
 
 const FILTERS = ["#", "$SYS/broker/connection/#"];
 const FENCE_MS = 250;

@@ -1,7 +1,7 @@
 /** Generates the events of a run from its seed. */
-import { seededRandom } from "../../lib/support.js";
-import { pick } from "../harness/campaign.js";
-import { ENDS, type End } from "./lines.js";
+import { seededRandom } from "../../lib/support.ts";
+import { pick } from "../harness/campaign.ts";
+import { ENDS, type End } from "./lines.ts";
 
 export interface Publish {
   /** The sequence number of the publish. It is also the payload, except in a deletion. */

@@ -2,10 +2,10 @@
 
 import { randomBytes, randomUUID } from "node:crypto";
 import { SignJWT } from "jose";
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { Administrator } from "../../lib/accounts.js";
-import type { Address } from "../../lib/server.js";
-import type { Stage } from "./stage.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { Administrator } from "../../lib/accounts.ts";
+import type { Address } from "../../lib/server.ts";
+import type { Stage } from "./stage.ts";
 
 const KEY = randomBytes(32);
 

@@ -1,8 +1,8 @@
 /** Helpers with which the compatibility programs count their results. */
 
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { waitUntil } from "../../lib/support.js";
-import { TIMEOUT_MS } from "./stage.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { TIMEOUT_MS } from "./stage.ts";
 
 export function times<Item>(count: number, make: (index: number) => Item): Item[] {
   return Array.from({ length: count }, (_, index) => make(index));

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
-import type { Address } from "../../lib/server.js";
-import type { Stage } from "./stage.js";
+import type { Address } from "../../lib/server.ts";
+import type { Stage } from "./stage.ts";
 
 /**
  * What the proxy does with a request.

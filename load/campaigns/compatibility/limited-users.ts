@@ -3,13 +3,13 @@
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { type Account, Administrator } from "../../lib/accounts.js";
-import { type Address, edgeFlags } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
-import { stored, texts } from "./counting.js";
-import type { Stage } from "./stage.js";
-import type { Count } from "./verdict.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { type Account, Administrator } from "../../lib/accounts.ts";
+import { type Address, edgeFlags } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { stored, texts } from "./counting.ts";
+import type { Stage } from "./stage.ts";
+import type { Count } from "./verdict.ts";
 
 /** A user with a rate limit and a topic of its own. */
 export class LimitedUser {

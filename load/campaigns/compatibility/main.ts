@@ -4,24 +4,24 @@
  * misses a required value.
  */
 
-import { Options } from "../../lib/options.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import { builtCheckout, LAST_RELEASE } from "../../lib/releases.js";
-import { runMain, setDeadline } from "../../lib/support.js";
-import { formatNumber, renderText } from "../../lib/table.js";
-import { messageOf } from "../harness/campaign.js";
-import { BUFFERS } from "./programs/buffers.js";
-import { DEFAULTS } from "./programs/defaults.js";
-import { EVICTION } from "./programs/eviction.js";
-import { PAGES } from "./programs/pages.js";
-import { PUBLISHING } from "./programs/publishing.js";
-import { RATE_LIMITS } from "./programs/rate-limits.js";
-import { RUNTIMES } from "./programs/runtimes.js";
-import { SCHEDULES } from "./programs/schedules.js";
-import { WEBHOOKS } from "./programs/webhooks.js";
-import { WRITE_QUEUE } from "./programs/write-queue.js";
-import { type Build, loadBuild, type Program, Stage } from "./stage.js";
-import { type Count, judge, type Verdict } from "./verdict.js";
+import { Options } from "../../lib/options.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import { builtCheckout, LAST_RELEASE } from "../../lib/releases.ts";
+import { runMain, setDeadline } from "../../lib/support.ts";
+import { formatNumber, renderText } from "../../lib/table.ts";
+import { messageOf } from "../harness/campaign.ts";
+import { BUFFERS } from "./programs/buffers.ts";
+import { DEFAULTS } from "./programs/defaults.ts";
+import { EVICTION } from "./programs/eviction.ts";
+import { PAGES } from "./programs/pages.ts";
+import { PUBLISHING } from "./programs/publishing.ts";
+import { RATE_LIMITS } from "./programs/rate-limits.ts";
+import { RUNTIMES } from "./programs/runtimes.ts";
+import { SCHEDULES } from "./programs/schedules.ts";
+import { WEBHOOKS } from "./programs/webhooks.ts";
+import { WRITE_QUEUE } from "./programs/write-queue.ts";
+import { type Build, loadBuild, type Program, Stage } from "./stage.ts";
+import { type Count, judge, type Verdict } from "./verdict.ts";
 
 /** The programs, grouped by their file. `--only` takes the names of groups and of programs. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Program>>>> = {

@@ -6,8 +6,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { build } from "esbuild";
 import type { Page } from "playwright-core";
-import { launchBrowser, launchBrowserWithPageCache } from "../../lib/browser.js";
-import type { Stage } from "./stage.js";
+import { launchBrowser, launchBrowserWithPageCache } from "../../lib/browser.ts";
+import type { Stage } from "./stage.ts";
 
 const FIRST_PAGE = '<script type="module" src="/client.js"></script><a href="/next">Next</a>';
 

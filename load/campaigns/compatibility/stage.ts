@@ -3,13 +3,13 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
-import type { ClientOptions, Jangada } from "../../../clients/js/src/index.js";
-import { runCommand } from "../../lib/commands.js";
-import { programOf } from "../../lib/releases.js";
-import { type Address, type Server, type ServerOptions, startServer } from "../../lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../lib/support.js";
-import { type Router, TcpProxy } from "../../lib/tcp-proxy.js";
-import type { Count } from "./verdict.js";
+import type { ClientOptions, Jangada } from "../../../clients/js/src/index.ts";
+import { runCommand } from "../../lib/commands.ts";
+import { programOf } from "../../lib/releases.ts";
+import { type Address, type Server, type ServerOptions, startServer } from "../../lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../lib/support.ts";
+import { type Router, TcpProxy } from "../../lib/tcp-proxy.ts";
+import type { Count } from "./verdict.ts";
 
 /** A short user program. It runs unchanged on every build, and returns the same counts in the same order. */
 export type Program = (stage: Stage) => Promise<readonly Count[]>;

@@ -1,12 +1,12 @@
 /** Uploads messages with three MQTT clients, which differ in how many publishes they keep in flight and how they resend them. */
 
 import { join } from "node:path";
-import type { Account } from "../../lib/accounts.js";
-import { Child } from "../../lib/children.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import type { Address } from "../../lib/server.js";
-import { succeeded } from "./counting.js";
-import type { Stage } from "./stage.js";
+import type { Account } from "../../lib/accounts.ts";
+import { Child } from "../../lib/children.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import type { Address } from "../../lib/server.ts";
+import { succeeded } from "./counting.ts";
+import type { Stage } from "./stage.ts";
 
 export interface Batch {
   readonly qos: 0 | 1 | 2;

@@ -2,9 +2,9 @@
 
 import { EventSource } from "eventsource";
 import mqtt, { type MqttClient } from "mqtt";
-import { topicPath } from "../../lib/http-client.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { atLeastOnce, exactlyOnceComplaints, type Received, streamComplaints } from "./verdict.js";
+import { topicPath } from "../../lib/http-client.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { atLeastOnce, exactlyOnceComplaints, type Received, streamComplaints } from "./verdict.ts";
 
 const PERIOD_MS = 20;
 const RETRY_MS = 50;

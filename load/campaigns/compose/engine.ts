@@ -1,6 +1,6 @@
 /** Runs `docker` and `docker compose` (or the older docker-compose) as a user would. Each call has a timeout. */
 import { execFile } from "node:child_process";
-import { findProgram, repositoryRoot } from "../../lib/paths.js";
+import { findProgram, repositoryRoot } from "../../lib/paths.ts";
 
 const COMPOSE_FILE = "docker-compose.cluster.yml";
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;

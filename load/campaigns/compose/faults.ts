@@ -1,5 +1,5 @@
 /** Injects faults into containers, and heals them. */
-import { askScript, type Engine } from "./engine.js";
+import { askScript, type Engine } from "./engine.ts";
 
 const SERVICES = ["node1", "node2", "node3"] as const;
 const CUT_MS = 5_000;

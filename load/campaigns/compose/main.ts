@@ -9,12 +9,12 @@
  * images.
  */
 
-import { Options } from "../../lib/options.js";
-import { delay, freePort, isReady, runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { Clients, TOPICS } from "./clients.js";
-import { Engine } from "./engine.js";
-import { Faults, type Victim } from "./faults.js";
-import { longestPause } from "./verdict.js";
+import { Options } from "../../lib/options.ts";
+import { delay, freePort, isReady, runMain, setDeadline, waitUntil } from "../../lib/support.ts";
+import { Clients, TOPICS } from "./clients.ts";
+import { Engine } from "./engine.ts";
+import { Faults, type Victim } from "./faults.ts";
+import { longestPause } from "./verdict.ts";
 
 const PROJECT = "jangada-check";
 const DEADLINE_MS = 900_000;

@@ -4,14 +4,14 @@
  * interfaces.
  */
 
-import { type Server, startServer } from "../../lib/server.js";
-import { delay, seededRandom, waitUntil } from "../../lib/support.js";
-import { Campaign, type Violation } from "../harness/campaign.js";
-import { checkStore, type StoredTopics } from "../harness/checker.js";
-import { Follower } from "../harness/follower.js";
-import { History } from "../harness/history.js";
-import { checkStreams, readStore } from "../harness/inspect.js";
-import { publisherMix, publishFor } from "../harness/publishers.js";
+import { type Server, startServer } from "../../lib/server.ts";
+import { delay, seededRandom, waitUntil } from "../../lib/support.ts";
+import { Campaign, type Violation } from "../harness/campaign.ts";
+import { checkStore, type StoredTopics } from "../harness/checker.ts";
+import { Follower } from "../harness/follower.ts";
+import { History } from "../harness/history.ts";
+import { checkStreams, readStore } from "../harness/inspect.ts";
+import { publisherMix, publishFor } from "../harness/publishers.ts";
 
 export interface CampaignOptions {
   readonly rounds: number;

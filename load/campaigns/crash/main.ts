@@ -1,11 +1,11 @@
 /** `npm run campaign crash -- [--rounds 10] [--publishes 50000] [--seed N]` runs the kill -9 campaign. It exits with 1 after a violation. */
 
-import { Options } from "../../lib/options.js";
-import { median } from "../../lib/statistics.js";
-import { runMain, setDeadline } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { inDirectory } from "../harness/campaign.js";
-import { type CampaignReport, runCampaign } from "./campaign.js";
+import { Options } from "../../lib/options.ts";
+import { median } from "../../lib/statistics.ts";
+import { runMain, setDeadline } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText } from "../../lib/table.ts";
+import { inDirectory } from "../harness/campaign.ts";
+import { type CampaignReport, runCampaign } from "./campaign.ts";
 
 const ROUND_SECONDS_MAX = 400;
 

@@ -10,7 +10,7 @@
  *   streams {host, port, count}          opens event streams, each on its own topic
  */
 import { connect, type Socket } from "node:net";
-import { serveCommands } from "../../lib/loader.js";
+import { serveCommands } from "../../lib/loader.ts";
 import {
   CONNACK,
   connectPacket,
@@ -21,11 +21,11 @@ import {
   readPublish,
   SUBACK,
   subscribePacket,
-} from "../../lib/mqtt-packets.js";
-import type { Address } from "../../lib/server.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { inParallel, waitUntil } from "../../lib/support.js";
-import { dial, openEvent } from "../../lib/tls.js";
+} from "../../lib/mqtt-packets.ts";
+import type { Address } from "../../lib/server.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { inParallel, waitUntil } from "../../lib/support.ts";
+import { dial, openEvent } from "../../lib/tls.ts";
 
 export interface FleetReport {
   /** The number of devices that are connected and subscribed at the target node. */

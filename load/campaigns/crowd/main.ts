@@ -8,19 +8,19 @@
  * `--rate` is the total number of messages a second.
  */
 
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { Loader } from "../../lib/loader.js";
-import { Options } from "../../lib/options.js";
-import type { Address } from "../../lib/server.js";
-import { median } from "../../lib/statistics.js";
-import { delay, runMain, setDeadline, temporaryDirectory } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
-import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
-import { History } from "../harness/history.js";
-import { publishDuring } from "../harness/publishers.js";
-import type { FleetReport, SilentReport } from "./devices.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { Loader } from "../../lib/loader.ts";
+import { Options } from "../../lib/options.ts";
+import type { Address } from "../../lib/server.ts";
+import { median } from "../../lib/statistics.ts";
+import { delay, runMain, setDeadline, temporaryDirectory } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText } from "../../lib/table.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
+import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.ts";
+import { History } from "../harness/history.ts";
+import { publishDuring } from "../harness/publishers.ts";
+import type { FleetReport, SilentReport } from "./devices.ts";
 
 // Each scenario is a few steps on a new cluster, and each step is one row of the report.
 

@@ -1,12 +1,12 @@
 /** Scenarios with unreliable links: flapping, packet loss and duplication, and a member that is replaced while it is cut off. */
 
-import { delay, waitUntil } from "../../lib/support.js";
-import type { Cut } from "../../lib/testbed.js";
-import { pick, until } from "../harness/campaign.js";
-import { roleIn } from "../harness/edges.js";
-import { lastCode, lastLine } from "../harness/node-ends.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import type { NamespaceTestbed } from "./namespaces.js";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { Cut } from "../../lib/testbed.ts";
+import { pick, until } from "../harness/campaign.ts";
+import { roleIn } from "../harness/edges.ts";
+import { lastCode, lastLine } from "../harness/node-ends.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import type { NamespaceTestbed } from "./namespaces.ts";
 
 const FLAPS = 12;
 /** The range of durations of a link cut. Some cuts are shorter than an election, and some are longer. */

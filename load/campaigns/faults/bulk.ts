@@ -1,11 +1,11 @@
 /** Publishes a lot of data quickly, in batches of large messages on several connections, and records each in the history. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { noise } from "../../lib/noise.js";
-import { delay } from "../../lib/support.js";
-import type { History } from "../harness/history.js";
-import { isSuccess } from "../harness/publishers.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { noise } from "../../lib/noise.ts";
+import { delay } from "../../lib/support.ts";
+import type { History } from "../harness/history.ts";
+import { isSuccess } from "../harness/publishers.ts";
 
 export const BULK_TOPIC = "bulk";
 /** The page size for reading the topic back. */

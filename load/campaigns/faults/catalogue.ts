@@ -1,10 +1,10 @@
 /** All scenarios of the fault campaign: their names, their requirements, and how they are run. */
 
-import { LoopbackTestbed, type Testbed } from "../../lib/testbed.js";
-import { inDirectory } from "../harness/campaign.js";
-import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { runFlapping, runLossy, runReplacedInPartition } from "./bad-links.js";
-import { ClockTestbed, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.js";
+import { LoopbackTestbed, type Testbed } from "../../lib/testbed.ts";
+import { inDirectory } from "../harness/campaign.ts";
+import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { runFlapping, runLossy, runReplacedInPartition } from "./bad-links.ts";
+import { ClockTestbed, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.ts";
 import {
   runEdgeBehind,
   runEdgeCutOff,
@@ -12,7 +12,7 @@ import {
   runEdgePaused,
   runMemberCutOff,
   runMemberFault,
-} from "./edge-faults.js";
+} from "./edge-faults.ts";
 import {
   FailingDiskTestbed,
   proveFailingDisk,
@@ -22,14 +22,14 @@ import {
   SmallDiskTestbed,
   shimUnavailable,
   smallDisksUnavailable,
-} from "./failing-disk.js";
-import { runAutoReplaced, runMembers, runWiped } from "./members.js";
-import { NamespaceTestbed, namespacesUnavailable } from "./namespaces.js";
-import { runNewcomer } from "./newcomer.js";
-import { PowerTestbed, powerUnavailable, runPowerLoss, runPowerLossOfOne } from "./power.js";
-import { proveLossy, proveNamespaces, provePowerLoss } from "./proofs.js";
-import { runRevocation } from "./revocation.js";
-import { runRolling } from "./rolling.js";
+} from "./failing-disk.ts";
+import { runAutoReplaced, runMembers, runWiped } from "./members.ts";
+import { NamespaceTestbed, namespacesUnavailable } from "./namespaces.ts";
+import { runNewcomer } from "./newcomer.ts";
+import { PowerTestbed, powerUnavailable, runPowerLoss, runPowerLossOfOne } from "./power.ts";
+import { proveLossy, proveNamespaces, provePowerLoss } from "./proofs.ts";
+import { runRevocation } from "./revocation.ts";
+import { runRolling } from "./rolling.ts";
 import {
   fewFiles,
   LittleMemoryTestbed,
@@ -37,7 +37,7 @@ import {
   proveLittleMemory,
   runFewFiles,
   runLittleMemory,
-} from "./scarcity.js";
+} from "./scarcity.ts";
 import {
   type Fault,
   faultRound,
@@ -47,9 +47,9 @@ import {
   PARTITION_ONE_WAY,
   PAUSE_FOLLOWER,
   PAUSE_LEADER,
-} from "./single-faults.js";
-import { runSlow } from "./slow.js";
-import { runSnapshot } from "./snapshot.js";
+} from "./single-faults.ts";
+import { runSlow } from "./slow.ts";
+import { runSnapshot } from "./snapshot.ts";
 
 /** The conditions of a scenario, without the test environment (`Testbed`), which the catalogue chooses for each scenario. */
 export interface CampaignConditions extends Omit<Conditions, "testbed"> {

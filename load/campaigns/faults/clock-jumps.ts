@@ -6,15 +6,15 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce, topicPath } from "../../lib/http-client.js";
-import { faketimeLibrary } from "../../lib/shifted-clock.js";
-import { delay, temporaryDirectory } from "../../lib/support.js";
-import { pick, until } from "../harness/campaign.js";
-import { countInLogs } from "../harness/edges.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { openClient } from "../harness/strict-client.js";
-import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce, topicPath } from "../../lib/http-client.ts";
+import { faketimeLibrary } from "../../lib/shifted-clock.ts";
+import { delay, temporaryDirectory } from "../../lib/support.ts";
+import { pick, until } from "../harness/campaign.ts";
+import { countInLogs } from "../harness/edges.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { openClient } from "../harness/strict-client.ts";
+import { startScript, ToolTestbed, withVariables } from "./tool-testbed.ts";
 
 const HOURS = 25;
 const SHORT_SESSION_SECONDS = 2;

@@ -1,8 +1,8 @@
 /** Scenarios in which all clients connect to edges, while an edge or the member that feeds it is killed, paused or cut off. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { pick } from "../harness/campaign.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { pick } from "../harness/campaign.ts";
 import {
   countInLogs,
   FORGIVEN_MS,
@@ -11,17 +11,17 @@ import {
   roleIn,
   waitForOtherMember,
   waitUntilReady,
-} from "../harness/edges.js";
+} from "../harness/edges.ts";
 import {
   type Conditions,
   type Course,
   type CourseOptions,
   runCourse,
   type ScenarioReport,
-} from "../harness/scenario.js";
-import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
-import type { NamespaceTestbed } from "./namespaces.js";
-import type { Fault } from "./single-faults.js";
+} from "../harness/scenario.ts";
+import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.ts";
+import type { NamespaceTestbed } from "./namespaces.ts";
+import type { Fault } from "./single-faults.ts";
 
 type Heal = () => unknown;
 

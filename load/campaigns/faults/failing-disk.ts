@@ -6,13 +6,13 @@
 
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { roleIn } from "../harness/edges.js";
-import { lastCode, lastLine } from "../harness/node-ends.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.ts";
+import { delay, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { roleIn } from "../harness/edges.ts";
+import { lastCode, lastLine } from "../harness/node-ends.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { startScript, ToolTestbed, withVariables } from "./tool-testbed.ts";
 
 const ENDED_WITHIN_MS = 30_000;
 const DISK_MIB = 600;

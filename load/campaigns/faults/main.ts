@@ -5,12 +5,12 @@
  */
 
 import { writeFileSync } from "node:fs";
-import { Options } from "../../lib/options.js";
-import { median } from "../../lib/statistics.js";
-import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import type { ScenarioReport } from "../harness/scenario.js";
-import { CATALOGUE, type CampaignConditions, SCENARIO_NAMES, type ScenarioName } from "./catalogue.js";
+import { Options } from "../../lib/options.ts";
+import { median } from "../../lib/statistics.ts";
+import { runMain, seededRandom, setDeadline } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText } from "../../lib/table.ts";
+import type { ScenarioReport } from "../harness/scenario.ts";
+import { CATALOGUE, type CampaignConditions, SCENARIO_NAMES, type ScenarioName } from "./catalogue.ts";
 
 const SCENARIO_SECONDS_MAX = 600;
 const ROUND_SECONDS_MAX = 300;

@@ -1,7 +1,7 @@
 /** Membership changes under load: every initial member is replaced, the cluster grows to five and shrinks, and learners join and leave. */
 
-import { lastCode, lastLine, wipeAndReplace, wipeAndRestart } from "../harness/node-ends.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { lastCode, lastLine, wipeAndReplace, wipeAndRestart } from "../harness/node-ends.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
 
 const REPLACED = 3;
 const GROWN_SIZE = 5;

@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import type { Cut, Place, Testbed } from "../../lib/testbed.js";
+import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.ts";
+import type { Cut, Place, Testbed } from "../../lib/testbed.ts";
 
 const PORTS = { http: 8080, mqtt: 1883, peer: 7000 } as const;
 /** The last number of this process's IP address. The nodes have .1 to .127, so a firewall rule for the /25 matches only them. */

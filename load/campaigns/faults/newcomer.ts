@@ -4,8 +4,8 @@
  * or the node would never catch up.
  */
 
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.ts";
 
 const MIB = 1024 * 1024;
 const SNAPSHOT_LOG_BYTES = 2 * MIB;

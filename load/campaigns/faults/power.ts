@@ -5,11 +5,11 @@
 import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { Child } from "../../lib/children.ts";
+import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
 
 const DISK_BYTES = 3 * 1024 ** 3;
 const HELPER_TIMEOUT_MS = 10_000;

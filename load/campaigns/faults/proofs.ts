@@ -5,13 +5,13 @@
 
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import type { Child } from "../../lib/children.js";
-import type { Address } from "../../lib/server.js";
-import { accepts, delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import type { Cut } from "../../lib/testbed.js";
-import { NamespaceTestbed } from "./namespaces.js";
-import { PowerTestbed } from "./power.js";
-import { startScript } from "./tool-testbed.js";
+import type { Child } from "../../lib/children.ts";
+import type { Address } from "../../lib/server.ts";
+import { accepts, delay, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import type { Cut } from "../../lib/testbed.ts";
+import { NamespaceTestbed } from "./namespaces.ts";
+import { PowerTestbed } from "./power.ts";
+import { startScript } from "./tool-testbed.ts";
 
 const UDP_PORT = 9000;
 const HEARD_WITHIN_MS = 1_000;

@@ -4,17 +4,17 @@
  * and also after the reader reconnects to another edge.
  */
 
-import { type Account, Administrator, basic, post } from "../../lib/accounts.js";
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce, topicPath } from "../../lib/http-client.js";
-import { openSse, type SseStream } from "../../lib/sse-stream.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { Campaign, messageOf, pick } from "../harness/campaign.js";
-import { FORGIVEN_MS, GIVEN_UP_MS, waitForOtherMember, waitUntilReady } from "../harness/edges.js";
-import type { Conditions, ScenarioReport } from "../harness/scenario.js";
-import { ClientStore, type Level, StrictClient } from "../harness/strict-client.js";
-import { BULK_BYTES, SHORT_LOG_FLAGS, statesSentAgain } from "./edge-faults.js";
+import { type Account, Administrator, basic, post } from "../../lib/accounts.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce, topicPath } from "../../lib/http-client.ts";
+import { openSse, type SseStream } from "../../lib/sse-stream.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { Campaign, messageOf, pick } from "../harness/campaign.ts";
+import { FORGIVEN_MS, GIVEN_UP_MS, waitForOtherMember, waitUntilReady } from "../harness/edges.ts";
+import type { Conditions, ScenarioReport } from "../harness/scenario.ts";
+import { ClientStore, type Level, StrictClient } from "../harness/strict-client.ts";
+import { BULK_BYTES, SHORT_LOG_FLAGS, statesSentAgain } from "./edge-faults.ts";
 
 const TROUBLES = [
   "nothing happens",

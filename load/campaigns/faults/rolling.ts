@@ -1,11 +1,11 @@
 /** A scenario that restarts each node in turn with SIGTERM, under load. A failed publish must succeed when it is retried at another node. */
 
-import { delay } from "../../lib/support.js";
-import { payloadOf } from "../harness/history.js";
-import { stopCleanly } from "../harness/node-ends.js";
-import { isSuccess, settleSingle, tryPublish } from "../harness/publishers.js";
-import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { LOAD_TOPICS, type Trial } from "../harness/trial.js";
+import { delay } from "../../lib/support.ts";
+import { payloadOf } from "../harness/history.ts";
+import { stopCleanly } from "../harness/node-ends.ts";
+import { isSuccess, settleSingle, tryPublish } from "../harness/publishers.ts";
+import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { LOAD_TOPICS, type Trial } from "../harness/trial.ts";
 
 /** The number of acknowledged publishes between two restarts. */
 const BETWEEN_ACKNOWLEDGED = 200;

@@ -1,15 +1,15 @@
 /** Scenarios with scarce resources: too few file descriptors for the connections, and too little memory for a flood. */
 
 import { connect, type Socket } from "node:net";
-import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
-import { openSse, type SseStream } from "../../lib/sse-stream.js";
-import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { pick } from "../harness/campaign.js";
-import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { openClient, type StrictClient } from "../harness/strict-client.js";
-import { afterShell, startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
+import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { openSse, type SseStream } from "../../lib/sse-stream.ts";
+import { delay, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { pick } from "../harness/campaign.ts";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { openClient, type StrictClient } from "../harness/strict-client.ts";
+import { afterShell, startScript, ToolTestbed, withVariables } from "./tool-testbed.ts";
 
 const FILES_MAX = 200;
 const CONNECTIONS = 400;

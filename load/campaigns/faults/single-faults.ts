@@ -1,10 +1,10 @@
 /** Faults of one node: it is killed, paused or cut off while the others keep serving, and then it returns. */
 
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import type { Cut } from "../../lib/testbed.js";
-import type { Course } from "../harness/scenario.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import type { Cut } from "../../lib/testbed.ts";
+import type { Course } from "../harness/scenario.ts";
 
 export interface Fault {
   readonly victim: (cluster: Cluster) => Promise<ClusterNode>;

@@ -4,16 +4,16 @@
  * Otherwise each subscriber must get a gap event for the removed messages, and then the remaining messages in order.
  */
 
-import { askJson, withJson } from "../../lib/ask-cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { openSse, type SseStream } from "../../lib/sse-stream.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { until } from "../harness/campaign.js";
-import { Numbering } from "../harness/deliveries.js";
-import { countInLogs } from "../harness/edges.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { openClient, type StrictClient } from "../harness/strict-client.js";
+import { askJson, withJson } from "../../lib/ask-cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { openSse, type SseStream } from "../../lib/sse-stream.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { until } from "../harness/campaign.ts";
+import { Numbering } from "../harness/deliveries.ts";
+import { countInLogs } from "../harness/edges.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { openClient, type StrictClient } from "../harness/strict-client.ts";
 
 const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;

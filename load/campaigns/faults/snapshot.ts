@@ -5,15 +5,15 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { LatencyHistogram } from "../../lib/statistics.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { formatMs } from "../../lib/table.js";
-import type { History } from "../harness/history.js";
-import { publishDuring } from "../harness/publishers.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { LOAD_TOPICS } from "../harness/trial.js";
-import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { LatencyHistogram } from "../../lib/statistics.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { formatMs } from "../../lib/table.ts";
+import type { History } from "../harness/history.ts";
+import { publishDuring } from "../harness/publishers.ts";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { LOAD_TOPICS } from "../harness/trial.ts";
+import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.ts";
 
 const MEASURE_MS = 15_000;
 const PUBLISHES_PER_SECOND = 200;

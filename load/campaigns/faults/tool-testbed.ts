@@ -1,7 +1,7 @@
 /** A test environment on loopback that starts each node through a wrapper command, to change its clock, its disk or its limits. */
-import { Child } from "../../lib/children.js";
-import { findProgram } from "../../lib/paths.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
+import { Child } from "../../lib/children.ts";
+import { findProgram } from "../../lib/paths.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
 
 /** Returns the changes to a node's `Place`, which has its addresses, files and launch command. */
 export type Equipment = (id: number, place: Place) => Promise<Partial<Place>>;

@@ -10,18 +10,18 @@
  */
 import { strict as assert } from "node:assert";
 import { readFileSync, statSync } from "node:fs";
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import type { Options } from "../../lib/options.js";
-import { ProxyNetwork } from "../../lib/proxy-network.js";
-import { delay, inParallel } from "../../lib/support.js";
-import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
-import { Fleet } from "../memory/fleet.js";
-import { BufferWatch, TOGETHER, WRITE_QUEUE } from "./buffer-watch.js";
-import { LimitedTestbed } from "./limited-testbed.js";
-import { assertRecovered, MixedLoad, PICTURE_BYTES } from "./mixed-load.js";
-import { readResponsesLate, readStreamLate, uploadOverHttp, uploadOverMqtt } from "./slow-clients.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import type { Options } from "../../lib/options.ts";
+import { ProxyNetwork } from "../../lib/proxy-network.ts";
+import { delay, inParallel } from "../../lib/support.ts";
+import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.ts";
+import { Fleet } from "../memory/fleet.ts";
+import { BufferWatch, TOGETHER, WRITE_QUEUE } from "./buffer-watch.ts";
+import { LimitedTestbed } from "./limited-testbed.ts";
+import { assertRecovered, MixedLoad, PICTURE_BYTES } from "./mixed-load.ts";
+import { readResponsesLate, readStreamLate, uploadOverHttp, uploadOverMqtt } from "./slow-clients.ts";
 
 type Role = "leader" | "follower";
 

@@ -1,10 +1,10 @@
 /** Records the peaks of a member's buffers from its metrics, and of its resident memory from its cgroup. */
 import { strict as assert } from "node:assert";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection } from "../../lib/http-client.js";
-import { delay } from "../../lib/support.js";
-import { PATIENCE_MS } from "../harness/campaign.js";
-import type { MemoryGroups } from "../harness/memory-groups.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection } from "../../lib/http-client.ts";
+import { delay } from "../../lib/support.ts";
+import { PATIENCE_MS } from "../harness/campaign.ts";
+import type { MemoryGroups } from "../harness/memory-groups.ts";
 
 const MIB = 1024 * 1024;
 /** A buffer counts as filled at this fraction of its limit. It grows in large steps, and is only sampled. */

@@ -1,7 +1,7 @@
 /** Runs each node of a cluster under a kernel memory limit of its own. */
-import type { Options } from "../../lib/options.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { MemoryGroups } from "../harness/memory-groups.js";
+import type { Options } from "../../lib/options.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { MemoryGroups } from "../harness/memory-groups.ts";
 
 export class LimitedTestbed extends LoopbackTestbed {
   readonly groups = new MemoryGroups();

@@ -12,11 +12,11 @@
 import { strict as assert } from "node:assert";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { bytesUnder } from "../../lib/disk-use.js";
-import { askOnce } from "../../lib/http-client.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import { Options } from "../../lib/options.js";
-import { type Server, startServer } from "../../lib/server.js";
+import { bytesUnder } from "../../lib/disk-use.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import { Options } from "../../lib/options.ts";
+import { type Server, startServer } from "../../lib/server.ts";
 import {
   delay,
   inParallel,
@@ -24,12 +24,12 @@ import {
   seededRandom,
   temporaryDirectory,
   waitUntil,
-} from "../../lib/support.js";
-import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
-import { drainBackup } from "../harness/probes.js";
-import { fillAllBuffers } from "./all-buffers.js";
-import { floodWithMixedLoad } from "./mixed.js";
-import { floodWithWorkers } from "./workers.js";
+} from "../../lib/support.ts";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.ts";
+import { drainBackup } from "../harness/probes.ts";
+import { fillAllBuffers } from "./all-buffers.ts";
+import { floodWithMixedLoad } from "./mixed.ts";
+import { floodWithWorkers } from "./workers.ts";
 
 const MIB = 1024 * 1024;
 /** The publisher keeps more messages in flight than the node reads, so that the node has to apply backpressure. */

@@ -2,11 +2,11 @@
 import { strict as assert } from "node:assert";
 import { once } from "node:events";
 import { type ClientRequest, get, type IncomingMessage } from "node:http";
-import type { Cluster } from "../../lib/cluster.js";
-import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
-import { letters } from "../../lib/noise.js";
-import type { Address } from "../../lib/server.js";
-import { messageOf, PATIENCE_MS, until } from "../harness/campaign.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.ts";
+import { letters } from "../../lib/noise.ts";
+import type { Address } from "../../lib/server.ts";
+import { messageOf, PATIENCE_MS, until } from "../harness/campaign.ts";
 
 const CARS = 4_000;
 const CARS_PER_REQUEST = 500;

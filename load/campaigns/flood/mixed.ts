@@ -5,14 +5,14 @@
  * must accept work afterwards.
  */
 import { strict as assert } from "node:assert";
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Options } from "../../lib/options.js";
-import { inParallel } from "../../lib/support.js";
-import { Campaign, runCases, until } from "../harness/campaign.js";
-import type { MemoryGroups } from "../harness/memory-groups.js";
-import { LimitedTestbed } from "./limited-testbed.js";
-import { assertRecovered, MixedLoad } from "./mixed-load.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { Options } from "../../lib/options.ts";
+import { inParallel } from "../../lib/support.ts";
+import { Campaign, runCases, until } from "../harness/campaign.ts";
+import type { MemoryGroups } from "../harness/memory-groups.ts";
+import { LimitedTestbed } from "./limited-testbed.ts";
+import { assertRecovered, MixedLoad } from "./mixed-load.ts";
 
 /** The round in which the load reaches `--streams` streams and `BATCHES` concurrent batches. The campaign never stops before this round. */
 const FULL_ROUND = 2;

@@ -4,10 +4,10 @@
  */
 import { request } from "node:http";
 import { connect } from "node:net";
-import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { delay } from "../../lib/support.js";
+import { PUBACK, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay } from "../../lib/support.ts";
 
 /** A stall is shorter than the ten seconds after which a node may drop an upload or a response as too slow. */
 const STALL_MS = 8_000;

@@ -3,12 +3,12 @@
  * limit. The node may slow its clients down, but must not die, and must keep serving a light one.
  */
 import { strict as assert } from "node:assert";
-import { askOnce } from "../../lib/http-client.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import type { Options } from "../../lib/options.js";
-import { startServer } from "../../lib/server.js";
-import { delay, inParallel, temporaryDirectory } from "../../lib/support.js";
-import { MemoryGroups } from "../harness/memory-groups.js";
+import { askOnce } from "../../lib/http-client.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import type { Options } from "../../lib/options.ts";
+import { startServer } from "../../lib/server.ts";
+import { delay, inParallel, temporaryDirectory } from "../../lib/support.ts";
+import { MemoryGroups } from "../harness/memory-groups.ts";
 
 const UPLOADERS = 24;
 const PICTURE = Buffer.alloc(2_000_000, "x");

@@ -1,10 +1,10 @@
 /** Publishes large messages to twenty topics that share segment files, and records each acknowledged message. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce, HttpConnection, readHistory } from "../../lib/http-client.js";
-import { noise } from "../../lib/noise.js";
-import { delay } from "../../lib/support.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce, HttpConnection, readHistory } from "../../lib/http-client.ts";
+import { noise } from "../../lib/noise.ts";
+import { delay } from "../../lib/support.ts";
 
 const TOPICS = Array.from({ length: 20 }, (_, nth) => `bulk-${nth}`);
 const PAYLOAD_BYTES = 100_000;

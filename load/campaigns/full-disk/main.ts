@@ -1,18 +1,18 @@
 /** `npm run campaign full-disk -- [--only CASES] [--mib 300]` runs nodes with default settings on small disks. It needs root. */
 
 import { statfsSync } from "node:fs";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce } from "../../lib/http-client.js";
-import { Options } from "../../lib/options.js";
-import { findProgram } from "../../lib/paths.js";
-import { runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
-import { SmallDiskTestbed, smallDisksUnavailable } from "../faults/failing-disk.js";
-import { type Log, runCases } from "../harness/campaign.js";
-import { stopCleanly } from "../harness/node-ends.js";
-import { type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { Bulk } from "./bulk.js";
-import { type Prometheus, startPrometheus } from "./prometheus.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { Options } from "../../lib/options.ts";
+import { findProgram } from "../../lib/paths.ts";
+import { runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.ts";
+import { SmallDiskTestbed, smallDisksUnavailable } from "../faults/failing-disk.ts";
+import { type Log, runCases } from "../harness/campaign.ts";
+import { stopCleanly } from "../harness/node-ends.ts";
+import { type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
+import { Bulk } from "./bulk.ts";
+import { type Prometheus, startPrometheus } from "./prometheus.ts";
 
 // Each case fills the disks, restarts the nodes while they are full, frees the disks and checks the messages.
 

@@ -1,10 +1,10 @@
 /** A real Prometheus that scrapes a cluster and evaluates the project's alert rules. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import { freePort } from "../../lib/support.js";
+import { Child } from "../../lib/children.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import { freePort } from "../../lib/support.ts";
 
 interface Alerts {
   readonly data: {

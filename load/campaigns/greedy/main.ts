@@ -8,17 +8,17 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../lib/cluster.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce } from "../../lib/http-client.js";
-import { Options } from "../../lib/options.js";
-import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { Campaign, runCases } from "../harness/campaign.js";
-import { lastLine } from "../harness/node-ends.js";
-import { Neighbour, PATIENCE_MS } from "./neighbour.js";
-import { ConfinedTestbed, type Confines, confinesUnavailable } from "./testbed.js";
-import { type Scene, TRIES, type Try } from "./tries.js";
-import { startLoginService, User } from "./user.js";
+import { Cluster } from "../../lib/cluster.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { Options } from "../../lib/options.ts";
+import { runMain, setDeadline, waitUntil } from "../../lib/support.ts";
+import { Campaign, runCases } from "../harness/campaign.ts";
+import { lastLine } from "../harness/node-ends.ts";
+import { Neighbour, PATIENCE_MS } from "./neighbour.ts";
+import { ConfinedTestbed, type Confines, confinesUnavailable } from "./testbed.ts";
+import { type Scene, TRIES, type Try } from "./tries.ts";
+import { startLoginService, User } from "./user.ts";
 
 const TRY_MS_MAX = 600_000;
 

@@ -1,8 +1,8 @@
 /** A user with a light load, who runs beside the greedy user. The cluster must never refuse this user's requests. */
-import type { Cluster } from "../../lib/cluster.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import type { Report } from "../harness/campaign.js";
-import { User } from "./user.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { Report } from "../harness/campaign.ts";
+import { User } from "./user.ts";
 
 const PAUSE_MS = 200;
 /** The timeout for this user's requests, which is long enough for a busy machine. */

@@ -3,10 +3,10 @@
 import { mkdirSync, mkdtempSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
-import { OPERATOR } from "./user.js";
+import { missingPrograms, runCommand, UndoList } from "../../lib/commands.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.ts";
+import { OPERATOR } from "./user.ts";
 
 const MIB = 1024 * 1024;
 

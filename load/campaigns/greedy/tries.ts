@@ -1,14 +1,14 @@
 /** The scenarios in which one user sends the most expensive form of each kind of command. */
-import { loginHeader } from "../../lib/accounts.js";
-import type { Cluster } from "../../lib/cluster.js";
-import { BATCH_BODY, JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
-import type { Request } from "../../lib/http-client.js";
-import { noise } from "../../lib/noise.js";
-import { openSse } from "../../lib/sse-stream.js";
-import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import { messageOf } from "../harness/campaign.js";
-import { PATIENCE_MS } from "./neighbour.js";
-import { PRIVILEGED, User } from "./user.js";
+import { loginHeader } from "../../lib/accounts.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import { BATCH_BODY, JSON_BODY, type Pulled } from "../../lib/consumer-api.ts";
+import type { Request } from "../../lib/http-client.ts";
+import { noise } from "../../lib/noise.ts";
+import { openSse } from "../../lib/sse-stream.ts";
+import { delay, inParallel, waitUntil } from "../../lib/support.ts";
+import { messageOf } from "../harness/campaign.ts";
+import { PATIENCE_MS } from "./neighbour.ts";
+import { PRIVILEGED, User } from "./user.ts";
 
 export interface Scene {
   readonly cluster: Cluster;

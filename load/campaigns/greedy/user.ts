@@ -4,18 +4,18 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import type { Account } from "../../lib/accounts.js";
-import type { Cluster } from "../../lib/cluster.js";
-import { type Answer, askOnce, type Request } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
-import { messageOf } from "../harness/campaign.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import { type Answer, askOnce, type Request } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
+import { messageOf } from "../harness/campaign.ts";
 import {
   type ClientEvents,
   type ClientOptions,
   openClient,
   type StrictClient,
-} from "../harness/strict-client.js";
+} from "../harness/strict-client.ts";
 
 /** The name of a user for whom the login service returns 250 grants. */
 export const PRIVILEGED = "privileged";

@@ -1,6 +1,6 @@
 /** Decides whether a problem in the overview points to the faulty member or to a healthy one. */
 
-import type { Problem } from "../health/diagnosis.js";
+import type { Problem } from "../health/diagnosis.ts";
 
 /** The warnings that a busy test machine causes at any member. They are true, so they blame nobody, but they do not identify a fault either. */
 const LOAD_KINDS: ReadonlySet<string> = new Set(["busy", "overloaded", "disk_slow"]);

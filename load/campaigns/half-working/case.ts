@@ -1,20 +1,20 @@
 /** Runs one case: it injects a fault at one member under load, judges the writes and the diagnosis, repairs it, and checks the stores. */
 
 import { loadavg } from "node:os";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import { Campaign, type Log, messageOf, until } from "../harness/campaign.js";
-import type { Role } from "../harness/edges.js";
-import { tryPublish } from "../harness/publishers.js";
-import { DiagnosisWatch } from "./diagnosis-watch.js";
-import type { Fault } from "./faults.js";
-import { Leadership } from "./leadership.js";
-import { lateSeconds, type Progress, progressOf } from "./progress.js";
-import { checkStored } from "./stored.js";
-import { type ImpairableTestbed, withCluster } from "./testbed.js";
-import { timelineIn } from "./timeline.js";
-import { Writers } from "./writers.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import { Campaign, type Log, messageOf, until } from "../harness/campaign.ts";
+import type { Role } from "../harness/edges.ts";
+import { tryPublish } from "../harness/publishers.ts";
+import { DiagnosisWatch } from "./diagnosis-watch.ts";
+import type { Fault } from "./faults.ts";
+import { Leadership } from "./leadership.ts";
+import { lateSeconds, type Progress, progressOf } from "./progress.ts";
+import { checkStored } from "./stored.ts";
+import { type ImpairableTestbed, withCluster } from "./testbed.ts";
+import { timelineIn } from "./timeline.ts";
+import { Writers } from "./writers.ts";
 
 export interface Plan {
   readonly fault: Fault;

@@ -1,11 +1,11 @@
 /** Follows what the members and `jangada doctor` say during a fault. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import type { Log } from "../harness/campaign.js";
-import { diagnosisAt, type Problem, problemsOf, summaryOf } from "../health/diagnosis.js";
-import { runDoctor } from "../health/doctor.js";
-import { blamesHealthy, healthyToRemove, labelOf, namesVictim } from "./blame.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import type { Log } from "../harness/campaign.ts";
+import { diagnosisAt, type Problem, problemsOf, summaryOf } from "../health/diagnosis.ts";
+import { runDoctor } from "../health/doctor.ts";
+import { blamesHealthy, healthyToRemove, labelOf, namesVictim } from "./blame.ts";
 
 const POLL_MS = 1_000;
 

@@ -1,9 +1,9 @@
 /** The faults with which one member half works. The network faults affect only its traffic with its peers. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Cut } from "../../lib/testbed.js";
-import { openClient } from "../harness/strict-client.js";
-import type { ImpairableTestbed } from "./testbed.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { Cut } from "../../lib/testbed.ts";
+import { openClient } from "../harness/strict-client.ts";
+import type { ImpairableTestbed } from "./testbed.ts";
 
 type Repair = () => unknown;
 

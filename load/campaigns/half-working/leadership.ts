@@ -1,7 +1,7 @@
 /** Counts the elections of a cluster. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Log } from "../harness/campaign.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { Log } from "../harness/campaign.ts";
 
 /** Follows the term and the leader that some members report. Each new term counts as an election, also one that nobody won. */
 export class Leadership {

@@ -4,9 +4,9 @@
  * docs/contributing/campaigns.md describes the checks and the options.
  */
 
-import { Options } from "../../lib/options.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import { builtCheckout, programOf } from "../../lib/releases.js";
+import { Options } from "../../lib/options.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import { builtCheckout, programOf } from "../../lib/releases.ts";
 import {
   inParallel,
   keepDirectory,
@@ -14,10 +14,10 @@ import {
   runMain,
   setDeadline,
   temporaryDirectory,
-} from "../../lib/support.js";
-import { markdownTable } from "../../lib/table.js";
-import { type Outcome, runCase, seconds } from "./case.js";
-import { FAULT_NAMES, FAULTS } from "./faults.js";
+} from "../../lib/support.ts";
+import { markdownTable } from "../../lib/table.ts";
+import { type Outcome, runCase, seconds } from "./case.ts";
+import { FAULT_NAMES, FAULTS } from "./faults.ts";
 
 const CASE_MS_MAX = 10 * 60_000;
 /** Writes should be timely again within this time. A miss is shown in the table, but is no violation. */

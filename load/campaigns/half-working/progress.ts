@@ -1,7 +1,7 @@
 /** Computes from the recorded publishes how long a fault interrupted writes. The caller supplies the time. */
 
-import { groupBy } from "../../lib/support.js";
-import { StallMeter } from "../harness/stall-meter.js";
+import { groupBy } from "../../lib/support.ts";
+import { StallMeter } from "../harness/stall-meter.ts";
 
 export interface Write {
   /** The id of the node that received the publish. */

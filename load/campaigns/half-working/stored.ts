@@ -1,11 +1,11 @@
 /** Checks that the members have stored every message that was acknowledged to the writers. */
 
-import type { Cluster } from "../../lib/cluster.js";
-import type { Campaign } from "../harness/campaign.js";
-import type { StoredTopics } from "../harness/checker.js";
-import type { History } from "../harness/history.js";
-import { checkStores, readStore } from "../harness/inspect.js";
-import { WRITERS_TOPIC } from "./writers.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { Campaign } from "../harness/campaign.ts";
+import type { StoredTopics } from "../harness/checker.ts";
+import type { History } from "../harness/history.ts";
+import { checkStores, readStore } from "../harness/inspect.ts";
+import { WRITERS_TOPIC } from "./writers.ts";
 
 const EQUAL_WITHIN_MS = 90_000;
 const PAGE_LIMIT = 200;

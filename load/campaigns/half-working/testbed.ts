@@ -1,10 +1,10 @@
 /** A testbed in which each node has its own network namespace, and a disk and a CPU share that can be impaired. */
 
-import { Cluster } from "../../lib/cluster.js";
-import type { Cut, Place, Testbed } from "../../lib/testbed.js";
-import { FailingDiskTestbed, SmallDiskTestbed, shimUnavailable } from "../faults/failing-disk.js";
-import { NamespaceTestbed, namespacesUnavailable } from "../faults/namespaces.js";
-import { CpuGroups } from "../harness/cpu-groups.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { Cut, Place, Testbed } from "../../lib/testbed.ts";
+import { FailingDiskTestbed, SmallDiskTestbed, shimUnavailable } from "../faults/failing-disk.ts";
+import { NamespaceTestbed, namespacesUnavailable } from "../faults/namespaces.ts";
+import { CpuGroups } from "../harness/cpu-groups.ts";
 
 export interface Setup {
   /** The directory for the nodes' data and logs. */

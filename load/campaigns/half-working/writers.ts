@@ -1,11 +1,11 @@
 /** Publishes messages of 3 KB over HTTP at a steady rate, and records the time and the outcome of each. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { noise } from "../../lib/noise.js";
-import { History } from "../harness/history.js";
-import { isSuccess, settleSingle } from "../harness/publishers.js";
-import type { Write } from "./progress.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { noise } from "../../lib/noise.ts";
+import { History } from "../harness/history.ts";
+import { isSuccess, settleSingle } from "../harness/publishers.ts";
+import type { Write } from "./progress.ts";
 
 export const WRITERS_TOPIC = "steady";
 const PAYLOAD_BYTES = 3_000;

@@ -1,7 +1,7 @@
 /** The parts that all campaigns share: violations, the loop over rounds, and a directory that is kept after a failure. */
 
 import { isDeepStrictEqual } from "node:util";
-import { keepDirectory, removeDirectory, temporaryDirectory, waitUntil } from "../../lib/support.js";
+import { keepDirectory, removeDirectory, temporaryDirectory, waitUntil } from "../../lib/support.ts";
 
 export type ViolationKind =
   | "missing"

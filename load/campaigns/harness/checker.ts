@@ -1,7 +1,7 @@
 /** Compares a node's stored messages and event streams with the recorded publishes. It does no I/O, and takes linear time. */
 
-import type { Violation } from "./campaign.js";
-import { type History, parseKey } from "./history.js";
+import type { Violation } from "./campaign.ts";
+import { type History, parseKey } from "./history.ts";
 
 /** One message as the node's history shows it. */
 export interface Stored {

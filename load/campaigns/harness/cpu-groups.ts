@@ -1,7 +1,7 @@
 /** Limits the CPU time of running processes with cgroups (v1). */
 import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isRoot, UndoList } from "../../lib/commands.js";
+import { isRoot, UndoList } from "../../lib/commands.ts";
 
 const ROOT = "/sys/fs/cgroup/cpu";
 const QUOTA = "cpu.cfs_quota_us";

@@ -4,16 +4,16 @@
  * it is acknowledged. The clients either stay at given nodes, or move between nodes at random.
  */
 
-import type { Account } from "../../lib/accounts.js";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { waitUntil } from "../../lib/support.js";
-import { type Report, waitForMore } from "./campaign.js";
-import { Audit } from "./deliveries.js";
-import { History, keyInPayload, payloadOf } from "./history.js";
-import { checkSessions } from "./inspect.js";
-import { KeptSession } from "./kept-session.js";
-import { publishUntilAnswered } from "./publishers.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { type Report, waitForMore } from "./campaign.ts";
+import { Audit } from "./deliveries.ts";
+import { History, keyInPayload, payloadOf } from "./history.ts";
+import { checkSessions } from "./inspect.ts";
+import { KeptSession } from "./kept-session.ts";
+import { publishUntilAnswered } from "./publishers.ts";
 
 export interface CrewOptions {
   readonly cluster: Cluster;

@@ -1,8 +1,8 @@
 /** Checks messages as they arrive, without storing them. This suits subscribers that have no event ids or receive a lot of data. */
 
-import type { Report } from "./campaign.js";
-import { PublisherOrder } from "./checker.js";
-import type { History } from "./history.js";
+import type { Report } from "./campaign.ts";
+import { PublisherOrder } from "./checker.ts";
+import type { History } from "./history.ts";
 
 /** Checks one MQTT session against the history: no loss, no duplicate if both ends use QoS 2, and each publisher's order. */
 export class Audit {

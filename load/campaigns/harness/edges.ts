@@ -1,13 +1,13 @@
 /** Helpers for scenarios with edges and workers: they find the member that feeds an edge, and a node's worker processes. */
 
 import { readFileSync } from "node:fs";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { runCommand } from "../../lib/commands.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce } from "../../lib/http-client.js";
-import { isReady, waitUntil } from "../../lib/support.js";
-import { until } from "./campaign.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { runCommand } from "../../lib/commands.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { isReady, waitUntil } from "../../lib/support.ts";
+import { until } from "./campaign.ts";
 
 export type Role = "leader" | "follower";
 

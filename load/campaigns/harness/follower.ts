@@ -1,13 +1,13 @@
 /** Event streams that survive the loss of their node, by reconnecting with their last event id. */
 
 import type { EventSourceMessage } from "eventsource-parser";
-import { topicPath } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { openSse, type SseStream } from "../../lib/sse-stream.js";
-import { delay } from "../../lib/support.js";
-import type { Report } from "./campaign.js";
-import type { Seen } from "./checker.js";
-import { keyInPayload } from "./history.js";
+import { topicPath } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { openSse, type SseStream } from "../../lib/sse-stream.ts";
+import { delay } from "../../lib/support.ts";
+import type { Report } from "./campaign.ts";
+import type { Seen } from "./checker.ts";
+import { keyInPayload } from "./history.ts";
 
 const RETRY_MS = 50;
 

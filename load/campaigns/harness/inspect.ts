@@ -1,9 +1,9 @@
 /** Reads the nodes after the load has stopped, waits for the subscribers to catch up, and passes the results to the checker. */
 
-import { type HistoryRecord, HttpConnection, readHistory } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import type { Report, Violation } from "./campaign.js";
+import { type HistoryRecord, HttpConnection, readHistory } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { Report, Violation } from "./campaign.ts";
 import {
   checkSameOrder,
   checkSameStore,
@@ -12,9 +12,9 @@ import {
   type Seen,
   type Stored,
   type StoredTopics,
-} from "./checker.js";
-import type { Audit } from "./deliveries.js";
-import { type History, keyInPayload } from "./history.js";
+} from "./checker.ts";
+import type { Audit } from "./deliveries.ts";
+import { type History, keyInPayload } from "./history.ts";
 
 const CATCH_UP_TIMEOUT_MS = 60_000;
 /** How long to wait for duplicates after the last message. */

@@ -1,10 +1,10 @@
 /** An MQTT client with a persistent session. It reconnects until a node accepts it, and reports a lost session or a protocol error. */
 
-import type { Account } from "../../lib/accounts.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { messageOf, type Report } from "./campaign.js";
-import { type ClientEvents, ClientStore, type Level, StrictClient, type Will } from "./strict-client.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { messageOf, type Report } from "./campaign.ts";
+import { type ClientEvents, ClientStore, type Level, StrictClient, type Will } from "./strict-client.ts";
 
 export interface KeptSessionOptions {
   readonly name: string;

@@ -1,9 +1,9 @@
 /** Limits a process's total memory with a cgroup (v1). */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isRoot, UndoList } from "../../lib/commands.js";
-import { waitUntil } from "../../lib/support.js";
-import { afterShell } from "../faults/tool-testbed.js";
+import { isRoot, UndoList } from "../../lib/commands.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { afterShell } from "../faults/tool-testbed.ts";
 
 const ROOT = "/sys/fs/cgroup/memory";
 const MIB = 1024 * 1024;

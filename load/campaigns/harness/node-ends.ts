@@ -1,10 +1,10 @@
 /** Stops a node with SIGTERM or restarts it without its data, and checks how it reacts. */
 
 import { rm } from "node:fs/promises";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { waitUntil } from "../../lib/support.js";
-import type { Report } from "./campaign.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { waitUntil } from "../../lib/support.ts";
+import type { Report } from "./campaign.ts";
 
 const REFUSAL_TIMEOUT_MS = 30_000;
 

@@ -2,14 +2,14 @@
 
 import { strict as assert } from "node:assert";
 import { connectAsync, type MqttClient } from "mqtt";
-import { recordsOf } from "../../lib/ask-cluster.js";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
-import { askOnce, type Request } from "../../lib/http-client.js";
-import { type Ask, bodyOf, type Held, IDLE_TRANSACTION } from "../../lib/retained-api.js";
-import type { Address } from "../../lib/server.js";
-import { until } from "./campaign.js";
+import { recordsOf } from "../../lib/ask-cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { JSON_BODY, type Pulled } from "../../lib/consumer-api.ts";
+import { askOnce, type Request } from "../../lib/http-client.ts";
+import { type Ask, bodyOf, type Held, IDLE_TRANSACTION } from "../../lib/retained-api.ts";
+import type { Address } from "../../lib/server.ts";
+import { until } from "./campaign.ts";
 
 const PERIOD_MS = 2_000;
 

@@ -3,14 +3,14 @@
  * connection stays "unknown" in the history. A publish with an Idempotency-Key is retried until it gets a response.
  */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { type Answer, askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { LatencyHistogram } from "../../lib/statistics.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import type { Report } from "./campaign.js";
-import { type Attempt, type History, payloadOf } from "./history.js";
-import { openClient, PACKET_IDS, type StrictClient } from "./strict-client.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { type Answer, askOnce, HttpConnection, topicPath } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { LatencyHistogram } from "../../lib/statistics.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { Report } from "./campaign.ts";
+import { type Attempt, type History, payloadOf } from "./history.ts";
+import { openClient, PACKET_IDS, type StrictClient } from "./strict-client.ts";
 
 export interface PublisherPlan {
   readonly history: History;

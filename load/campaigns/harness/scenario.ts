@@ -1,10 +1,10 @@
 /** Runs a scenario on a cluster. Each round starts the load, injects a fault, stops the load and checks everything. */
 
-import { Cluster } from "../../lib/cluster.js";
-import type { Testbed } from "../../lib/testbed.js";
-import type { Violation } from "./campaign.js";
-import { Crew } from "./crew.js";
-import { Trial } from "./trial.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { Testbed } from "../../lib/testbed.ts";
+import type { Violation } from "./campaign.ts";
+import { Crew } from "./crew.ts";
+import { Trial } from "./trial.ts";
 
 export interface Conditions {
   readonly testbed: Testbed;

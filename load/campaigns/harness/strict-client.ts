@@ -12,8 +12,8 @@ import {
   parser,
   type QoS,
 } from "mqtt-packet";
-import type { Account } from "../../lib/accounts.js";
-import type { Address } from "../../lib/server.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { Address } from "../../lib/server.ts";
 
 /** An outgoing publish that is in flight. */
 export interface Outbound {

@@ -1,17 +1,17 @@
 /** Runs publishers and event streams on all nodes of a cluster during a campaign. When the load is stopped, it checks every node. */
 
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Address } from "../../lib/server.js";
-import { delay } from "../../lib/support.js";
-import { Campaign, waitForMore } from "./campaign.js";
-import type { Stored, StoredTopics } from "./checker.js";
-import { Follower, type ResumingStream } from "./follower.js";
-import { History } from "./history.js";
-import { checkStores, checkStreams, readStore } from "./inspect.js";
-import { httpPublisher, mqttPublisher, type Publisher } from "./publishers.js";
-import { type Stall, StallMeter } from "./stall-meter.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay } from "../../lib/support.ts";
+import { Campaign, waitForMore } from "./campaign.ts";
+import type { Stored, StoredTopics } from "./checker.ts";
+import { Follower, type ResumingStream } from "./follower.ts";
+import { History } from "./history.ts";
+import { checkStores, checkStreams, readStore } from "./inspect.ts";
+import { httpPublisher, mqttPublisher, type Publisher } from "./publishers.ts";
+import { type Stall, StallMeter } from "./stall-meter.ts";
 
 export const LOAD_TOPICS = ["faults/a", "faults/b", "faults/c/deep/er", "faults/praça"];
 const FILTER = "faults/#";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { Webhook } from "standardwebhooks";
-import type { HistoryRecord } from "../../lib/http-client.js";
+import type { HistoryRecord } from "../../lib/http-client.ts";
 
 export class Receiver {
   /** The `webhook-id` of each message, by its payload. */

@@ -2,11 +2,11 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { findProgram, repositoryRoot } from "../../lib/paths.js";
-import { freePort } from "../../lib/support.js";
-import { get } from "./diagnosis.js";
-import type { Site } from "./site.js";
+import { Child } from "../../lib/children.ts";
+import { findProgram, repositoryRoot } from "../../lib/paths.ts";
+import { freePort } from "../../lib/support.ts";
+import { get } from "./diagnosis.ts";
+import type { Site } from "./site.ts";
 
 /** Resolves with the names of the alerts that fire. The result is null until Prometheus responds and has scraped every member. */
 export type ReadAlerts = () => Promise<readonly string[] | null>;

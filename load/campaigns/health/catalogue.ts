@@ -2,23 +2,23 @@
 
 import { cp, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
-import type { ClusterOptions } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import { delay } from "../../lib/support.js";
-import { type Cut, LoopbackTestbed, type Testbed } from "../../lib/testbed.js";
-import { WallClocks } from "../../lib/wall-clocks.js";
-import { FailingDiskTestbed, SmallDiskTestbed } from "../faults/failing-disk.js";
-import { NamespaceTestbed } from "../faults/namespaces.js";
-import { fewFiles } from "../faults/scarcity.js";
-import { ToolTestbed, withVariables } from "../faults/tool-testbed.js";
-import { until } from "../harness/campaign.js";
-import { openClient } from "../harness/strict-client.js";
-import { Fleet, PREFIX } from "../memory/fleet.js";
-import type { Expected } from "./diagnosis.js";
-import { runHealthy } from "./healthy.js";
-import { type Group, type Injected, type Outcome, type Roles, type Rules, runScenario } from "./scenario.js";
-import { Site } from "./site.js";
+import type { ClusterOptions } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { delay } from "../../lib/support.ts";
+import { type Cut, LoopbackTestbed, type Testbed } from "../../lib/testbed.ts";
+import { WallClocks } from "../../lib/wall-clocks.ts";
+import { FailingDiskTestbed, SmallDiskTestbed } from "../faults/failing-disk.ts";
+import { NamespaceTestbed } from "../faults/namespaces.ts";
+import { fewFiles } from "../faults/scarcity.ts";
+import { ToolTestbed, withVariables } from "../faults/tool-testbed.ts";
+import { until } from "../harness/campaign.ts";
+import { openClient } from "../harness/strict-client.ts";
+import { Fleet, PREFIX } from "../memory/fleet.ts";
+import type { Expected } from "./diagnosis.ts";
+import { runHealthy } from "./healthy.ts";
+import { type Group, type Injected, type Outcome, type Roles, type Rules, runScenario } from "./scenario.ts";
+import { Site } from "./site.ts";
 
 /** `healthyMs` is the duration of the scenario without a fault. */
 type Scenario = (directory: string, healthyMs: number) => Promise<Outcome>;

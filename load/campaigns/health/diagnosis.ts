@@ -1,7 +1,7 @@
 /** Reads what a member says about the cluster's health, and compares the members' diagnoses with the expected one. */
 
-import { HttpConnection } from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
+import { HttpConnection } from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
 
 export interface Problem {
   readonly kind: string;

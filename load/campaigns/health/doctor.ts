@@ -1,8 +1,8 @@
 /** Runs `jangada doctor` against a node. */
 
 import { execFile } from "node:child_process";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { builtFile } from "../../lib/paths.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { builtFile } from "../../lib/paths.ts";
 
 /**
  * Runs the `doctor` of the node's own build, and resolves with its exit code and its standard output. It runs at a low

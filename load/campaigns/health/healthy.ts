@@ -1,13 +1,13 @@
 /** Runs a healthy cluster under load, with a rolling restart halfway. No alert may fire, and no leader may step down for a slow disk. */
 
-import { openSse } from "../../lib/sse-stream.js";
-import { delay } from "../../lib/support.js";
-import { messageOf, until } from "../harness/campaign.js";
-import { stopCleanly } from "../harness/node-ends.js";
-import { watchAlerts } from "./alerts.js";
-import { diagnosisAt, problemsOf } from "./diagnosis.js";
-import { Outcome, waitUntilHealthy } from "./scenario.js";
-import type { Site } from "./site.js";
+import { openSse } from "../../lib/sse-stream.ts";
+import { delay } from "../../lib/support.ts";
+import { messageOf, until } from "../harness/campaign.ts";
+import { stopCleanly } from "../harness/node-ends.ts";
+import { watchAlerts } from "./alerts.ts";
+import { diagnosisAt, problemsOf } from "./diagnosis.ts";
+import { Outcome, waitUntilHealthy } from "./scenario.ts";
+import type { Site } from "./site.ts";
 
 const POLL_MS = 2_000;
 

@@ -4,12 +4,12 @@
  * scenario `healthy`.
  */
 
-import { Options } from "../../lib/options.js";
-import { runMain, setDeadline } from "../../lib/support.js";
-import { markdownTable } from "../../lib/table.js";
-import { inDirectory, messageOf } from "../harness/campaign.js";
-import { CATALOGUE, SCENARIO_NAMES } from "./catalogue.js";
-import { Outcome } from "./scenario.js";
+import { Options } from "../../lib/options.ts";
+import { runMain, setDeadline } from "../../lib/support.ts";
+import { markdownTable } from "../../lib/table.ts";
+import { inDirectory, messageOf } from "../harness/campaign.ts";
+import { CATALOGUE, SCENARIO_NAMES } from "./catalogue.ts";
+import { Outcome } from "./scenario.ts";
 
 const SCENARIO_MS_MAX = 20 * 60_000;
 const COLUMNS = ["fault", "diagnosis", "named", "alert", "doctor", "handovers", "cleared", "violations"];

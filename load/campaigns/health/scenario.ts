@@ -1,9 +1,9 @@
 /** Runs one health scenario. It injects a fault, checks that the members, `jangada doctor`, metrics and alerts report it, and repairs it. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { Campaign, messageOf, until } from "../harness/campaign.js";
-import { watchAlerts } from "./alerts.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { Campaign, messageOf, until } from "../harness/campaign.ts";
+import { watchAlerts } from "./alerts.ts";
 import {
   complaintsAbout,
   type Diagnosis,
@@ -14,9 +14,9 @@ import {
   metricComplaint,
   problemsOf,
   summaryOf,
-} from "./diagnosis.js";
-import { runDoctor } from "./doctor.js";
-import { HANDOVERS, type Site } from "./site.js";
+} from "./diagnosis.ts";
+import { runDoctor } from "./doctor.ts";
+import { HANDOVERS, type Site } from "./site.ts";
 
 /** Members that reach each other, and what they have to report. */
 export interface Group extends Expected {

@@ -1,10 +1,10 @@
 /** A cluster under a light load, with the processes and connections that one scenario starts beside it. */
 
-import type { Child } from "../../lib/children.js";
-import { Cluster, type ClusterOptions } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import { countInLogs } from "../harness/edges.js";
+import type { Child } from "../../lib/children.ts";
+import { Cluster, type ClusterOptions } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { countInLogs } from "../harness/edges.ts";
 
 const LOAD_PATH = "/topics/load/messages";
 export const HANDOVERS = "jangada_raft_slow_disk_handovers_total";

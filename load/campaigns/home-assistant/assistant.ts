@@ -1,8 +1,8 @@
 /** Controls a Home Assistant process through driver.py. It can start, query, stop and kill the process. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { repositoryRoot } from "../../lib/paths.js";
+import { Child } from "../../lib/children.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
 
 const DRIVER = join(repositoryRoot(), "load", "campaigns", "home-assistant", "driver.py");
 const PACKAGES = ["homeassistant", "paho-mqtt", "aiohasupervisor", "ifaddr", "psutil-home-assistant"];

@@ -3,9 +3,9 @@
  * to the running nodes in turn. Like most balancers, it keeps the connections to a frozen node open.
  */
 import type { Socket } from "node:net";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { type Route, TcpProxy } from "../../lib/tcp-proxy.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { type Route, TcpProxy } from "../../lib/tcp-proxy.ts";
 
 /** The response with which a broker that supports only MQTT 3.1.1 refuses a 5.0 CONNECT. */
 const UNACCEPTABLE_VERSION = Buffer.from([0x20, 2, 0, 1]);

@@ -1,7 +1,7 @@
 /** A plug with a thermometer. It announces itself to Home Assistant, obeys its commands, and has a will. */
 import mqtt, { type MqttClient } from "mqtt";
-import type { Account } from "../../lib/accounts.js";
-import type { States } from "./assistant.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { States } from "./assistant.ts";
 
 export const STATUS_TOPIC = "homeassistant/status";
 

@@ -1,15 +1,15 @@
 /** Runs three nodes, Home Assistant and the devices, and compares the states that Home Assistant shows with the devices' true states. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { post } from "../../lib/accounts.js";
-import { Cluster } from "../../lib/cluster.js";
-import { payloadsOf } from "../../lib/presence.js";
-import { inParallel, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
-import { Assistant, type States } from "./assistant.js";
-import { Balancer } from "./balancer.js";
-import { Device, STATUS_TOPIC } from "./device.js";
-import { Page } from "./page.js";
+import { post } from "../../lib/accounts.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import { payloadsOf } from "../../lib/presence.ts";
+import { inParallel, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
+import { Assistant, type States } from "./assistant.ts";
+import { Balancer } from "./balancer.ts";
+import { Device, STATUS_TOPIC } from "./device.ts";
+import { Page } from "./page.ts";
 
 const PATIENCE_MS = 120_000;
 const POLL_MS = 200;

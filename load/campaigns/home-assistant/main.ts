@@ -4,12 +4,12 @@
  *
  *   npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]
  */
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { Options } from "../../lib/options.js";
-import { delay, keepDirectory, runMain, setDeadline } from "../../lib/support.js";
-import { installedIn } from "./assistant.js";
-import { House } from "./house.js";
-import { Page } from "./page.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { Options } from "../../lib/options.ts";
+import { delay, keepDirectory, runMain, setDeadline } from "../../lib/support.ts";
+import { installedIn } from "./assistant.ts";
+import { House } from "./house.ts";
+import { Page } from "./page.ts";
 
 const PROTOCOLS = ["5", "3.1.1"] as const;
 type Protocol = (typeof PROTOCOLS)[number];

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { builtFile, repositoryRoot } from "../../lib/paths.js";
+import { builtFile, repositoryRoot } from "../../lib/paths.ts";
 
 const PAGE = "docs/devices/home.md";
 const COMMAND_TIMEOUT_MS = 60_000;

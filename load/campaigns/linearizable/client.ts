@@ -1,7 +1,7 @@
 /** A client of one node. It performs one operation at a time, and records each response. */
 import { connectAsync, type MqttClient } from "mqtt";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { type Answer, type HistoryRecord, HttpConnection, type Request } from "../../lib/http-client.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { type Answer, type HistoryRecord, HttpConnection, type Request } from "../../lib/http-client.ts";
 import {
   bodyOf,
   CONFLICT,
@@ -14,9 +14,9 @@ import {
   repeatable,
   writeOverMqtt,
   writing,
-} from "../../lib/retained-api.js";
-import { pick } from "../harness/campaign.js";
-import type { History, Intent, Result, Sighting } from "./history.js";
+} from "../../lib/retained-api.ts";
+import { pick } from "../harness/campaign.ts";
+import type { History, Intent, Result, Sighting } from "./history.ts";
 
 /** The request timeout. It is shorter than every pause and cut, so that requests time out while they can still take effect. */
 const GIVE_UP_MS = 3_000;

@@ -1,6 +1,6 @@
 /** Records the clients' requests and responses in the format that checker/model.go reads. It does no I/O. */
-import type { Expectation } from "../../lib/retained-api.js";
-import { pick } from "../harness/campaign.js";
+import type { Expectation } from "../../lib/retained-api.ts";
+import { pick } from "../harness/campaign.ts";
 
 export const HTTP_WRITES = ["write", "clear", "patch", "transaction"] as const;
 export const MQTT_WRITES = ["MQTT write", "MQTT clear"] as const;

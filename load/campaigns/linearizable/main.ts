@@ -9,18 +9,18 @@
  * those reads.
  */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { Options } from "../../lib/options.js";
-import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
-import { renderText } from "../../lib/table.js";
-import { Campaign, inDirectory, messageOf, PATIENCE_MS, pick, waitForMore } from "../harness/campaign.js";
-import { Faults, ROLES } from "../soak/faults.js";
-import { type Site, startSite } from "../soak/site.js";
-import { RETRY_MS } from "../soak/stage.js";
-import { Client } from "./client.js";
-import { History, HTTP_WRITES, type Kind, MQTT_WRITES } from "./history.js";
-import { buildChecker } from "./porcupine.js";
-import { checkWrites, judge, tableOf } from "./verdict.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { Options } from "../../lib/options.ts";
+import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.ts";
+import { renderText } from "../../lib/table.ts";
+import { Campaign, inDirectory, messageOf, PATIENCE_MS, pick, waitForMore } from "../harness/campaign.ts";
+import { Faults, ROLES } from "../soak/faults.ts";
+import { type Site, startSite } from "../soak/site.ts";
+import { RETRY_MS } from "../soak/stage.ts";
+import { Client } from "./client.ts";
+import { History, HTTP_WRITES, type Kind, MQTT_WRITES } from "./history.ts";
+import { buildChecker } from "./porcupine.ts";
+import { checkWrites, judge, tableOf } from "./verdict.ts";
 
 const FAULTS = ["kill", "pause", "cut", "one-way"] as const;
 type Fault = (typeof FAULTS)[number];

@@ -1,9 +1,9 @@
 /** Builds and runs the Go program in checker/, which checks the recorded operations with the linearizability checker Porcupine. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { runCommand } from "../../lib/commands.js";
-import { findProgram, repositoryRoot } from "../../lib/paths.js";
-import type { Operation } from "./history.js";
+import { runCommand } from "../../lib/commands.ts";
+import { findProgram, repositoryRoot } from "../../lib/paths.ts";
+import type { Operation } from "./history.ts";
 
 export interface Checked {
   readonly file: string;

@@ -1,9 +1,9 @@
 /** Judges a run. Its histories must be linearizable and show enough activity, and the checker must detect stale reads inserted into them. */
-import { groupBy } from "../../lib/support.js";
-import { formatNumber, type Table } from "../../lib/table.js";
-import type { Campaign, Report } from "../harness/campaign.js";
-import { type History, HTTP_WRITES, MQTT_WRITES, type Operation, withStaleRead } from "./history.js";
-import type { Check } from "./porcupine.js";
+import { groupBy } from "../../lib/support.ts";
+import { formatNumber, type Table } from "../../lib/table.ts";
+import type { Campaign, Report } from "../harness/campaign.ts";
+import { type History, HTTP_WRITES, MQTT_WRITES, type Operation, withStaleRead } from "./history.ts";
+import type { Check } from "./porcupine.ts";
 
 export async function judge(
   histories: readonly History[],

@@ -1,10 +1,10 @@
 /** Simulates devices that each have one retained message, and records which messages were acknowledged. */
 
 import { connectAsync, ErrorWithReasonCode, type IClientOptions, type MqttClient } from "mqtt";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { waitUntil } from "../../lib/support.js";
-import type { Violation } from "../harness/campaign.js";
-import { ClientStore, type Outbound, openClient, type StrictClient } from "../harness/strict-client.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { waitUntil } from "../../lib/support.ts";
+import type { Violation } from "../harness/campaign.ts";
+import { ClientStore, type Outbound, openClient, type StrictClient } from "../harness/strict-client.ts";
 
 export const QUOTA_EXCEEDED = 0x97;
 export const PREFIX = "fleet/device-";

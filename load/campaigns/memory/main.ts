@@ -4,16 +4,16 @@
  * the data of an earlier release that ran out of memory.
  */
 
-import { Cluster } from "../../lib/cluster.js";
-import { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import { peakResidentMib } from "../../lib/machine.js";
-import { Options } from "../../lib/options.js";
-import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { Campaign, runCases } from "../harness/campaign.js";
-import { drainBackup } from "../harness/probes.js";
-import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "./fleet.js";
+import { Cluster } from "../../lib/cluster.ts";
+import { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { peakResidentMib } from "../../lib/machine.ts";
+import { Options } from "../../lib/options.ts";
+import { runMain, setDeadline, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { Campaign, runCases } from "../harness/campaign.ts";
+import { drainBackup } from "../harness/probes.ts";
+import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "./fleet.ts";
 
 interface Sizes {
   readonly heapMib: number;

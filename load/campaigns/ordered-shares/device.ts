@@ -1,9 +1,9 @@
 /** A device that publishes numbered readings with QoS 1, each once the previous one is acknowledged. */
 import type { Socket } from "node:net";
-import type { Cluster } from "../../lib/cluster.js";
-import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../lib/mqtt-socket.js";
-import { delay } from "../../lib/support.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { PUBACK, publishPacket } from "../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../lib/mqtt-socket.ts";
+import { delay } from "../../lib/support.ts";
 
 /** A device sends several readings in a row, so that they are on their way to the workers at the same time. */
 const BURST = 3;

@@ -7,15 +7,15 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { askJson, withJson } from "../../lib/ask-cluster.js";
-import type { Child } from "../../lib/children.js";
-import { Cluster } from "../../lib/cluster.js";
-import { Options } from "../../lib/options.js";
-import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
-import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
-import { Device } from "./device.js";
-import { readArrivals, startWorker } from "./workers.js";
+import { askJson, withJson } from "../../lib/ask-cluster.ts";
+import type { Child } from "../../lib/children.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import { Options } from "../../lib/options.ts";
+import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
+import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.ts";
+import { Device } from "./device.ts";
+import { readArrivals, startWorker } from "./workers.ts";
 
 const CASES = ["ordered", "unordered"] as const;
 /** The number of readings per device that are published between two events. */

@@ -1,10 +1,10 @@
 /** Starts the Paho workers of a shared subscription, and reads what they have received. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import type { Address } from "../../lib/server.js";
-import { PATIENCE_MS } from "../harness/campaign.js";
+import { Child } from "../../lib/children.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import type { Address } from "../../lib/server.ts";
+import { PATIENCE_MS } from "../harness/campaign.ts";
 
 export interface WorkerPlan {
   /** The client id. */

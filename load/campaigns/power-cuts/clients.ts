@@ -1,10 +1,10 @@
 /** The clients of the power-cut campaign, and the checks of the responses and messages that they received. */
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection, readHistory } from "../../lib/http-client.js";
-import { openSse, type SseStream } from "../../lib/sse-stream.js";
-import { delay } from "../../lib/support.js";
-import { type Report, until } from "../harness/campaign.js";
-import { KeptSession } from "../harness/kept-session.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection, readHistory } from "../../lib/http-client.ts";
+import { openSse, type SseStream } from "../../lib/sse-stream.ts";
+import { delay } from "../../lib/support.ts";
+import { type Report, until } from "../harness/campaign.ts";
+import { KeptSession } from "../harness/kept-session.ts";
 
 const TOPIC = "readings";
 /** The fraction of publishes that ask for an acknowledgement. It is small, so that most power cuts hit while some messages are unsynced. */

@@ -6,14 +6,14 @@
  */
 import { watch } from "node:fs/promises";
 import { join } from "node:path";
-import { ClusterNode } from "../../lib/cluster-node.js";
-import { runCommand } from "../../lib/commands.js";
-import { Options } from "../../lib/options.js";
-import { delay, runMain, seededRandom } from "../../lib/support.js";
-import { PowerTestbed, powerUnavailable } from "../faults/power.js";
-import { Campaign, inDirectory, PATIENCE_MS, until } from "../harness/campaign.js";
-import { openClient } from "../harness/strict-client.js";
-import { Clients } from "./clients.js";
+import { ClusterNode } from "../../lib/cluster-node.ts";
+import { runCommand } from "../../lib/commands.ts";
+import { Options } from "../../lib/options.ts";
+import { delay, runMain, seededRandom } from "../../lib/support.ts";
+import { PowerTestbed, powerUnavailable } from "../faults/power.ts";
+import { Campaign, inDirectory, PATIENCE_MS, until } from "../harness/campaign.ts";
+import { openClient } from "../harness/strict-client.ts";
+import { Clients } from "./clients.ts";
 
 const FLAGS = [
   ...["--durability", "acked"],

@@ -1,7 +1,7 @@
 /** The faults of the will scenarios. Each kills or pauses the process that clients are connected to: a node, an edge or a worker. */
 
-import type { Cluster, ClusterOptions } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
+import type { Cluster, ClusterOptions } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
 import {
   killWorkers,
   memberAs,
@@ -9,7 +9,7 @@ import {
   waitForWorkers,
   waitUntilReady,
   workersOf,
-} from "../harness/edges.js";
+} from "../harness/edges.ts";
 
 export interface Death {
   readonly told: string;

@@ -6,15 +6,15 @@
  */
 
 import { writeFileSync } from "node:fs";
-import { Options } from "../../lib/options.js";
-import { median } from "../../lib/statistics.js";
-import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText, type Table } from "../../lib/table.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
-import { inDirectory, type Violation } from "../harness/campaign.js";
-import { EDGES, NODES, WORKERS_OF_NODES } from "./deaths.js";
-import { FAULTS, type Move, type MovesReport, runMoves } from "./moves.js";
-import { runWills, type WillsReport } from "./wills.js";
+import { Options } from "../../lib/options.ts";
+import { median } from "../../lib/statistics.ts";
+import { runMain, seededRandom, setDeadline } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText, type Table } from "../../lib/table.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
+import { inDirectory, type Violation } from "../harness/campaign.ts";
+import { EDGES, NODES, WORKERS_OF_NODES } from "./deaths.ts";
+import { FAULTS, type Move, type MovesReport, runMoves } from "./moves.ts";
+import { runWills, type WillsReport } from "./wills.ts";
 
 const MORTALS = { wills: NODES, "edge-wills": EDGES, "worker-wills": WORKERS_OF_NODES };
 type Wills = keyof typeof MORTALS;

@@ -4,12 +4,12 @@
  * connected. No message may be lost, duplicated or reordered.
  */
 
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import type { Testbed } from "../../lib/testbed.js";
-import { Campaign, pick, type Report, type Violation } from "../harness/campaign.js";
-import { Crew } from "../harness/crew.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import type { Testbed } from "../../lib/testbed.ts";
+import { Campaign, pick, type Report, type Violation } from "../harness/campaign.ts";
+import { Crew } from "../harness/crew.ts";
 import {
   FORGIVEN_MS,
   GIVEN_UP_MS,
@@ -20,8 +20,8 @@ import {
   waitForOtherMember,
   waitUntilReady,
   workersOf,
-} from "../harness/edges.js";
-import { stopCleanly } from "../harness/node-ends.js";
+} from "../harness/edges.ts";
+import { stopCleanly } from "../harness/node-ends.ts";
 
 /** The scenarios for a cluster without edges or workers. */
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;

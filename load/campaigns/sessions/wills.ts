@@ -4,15 +4,15 @@
  * stream at the dead process must go offline exactly once.
  */
 
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce } from "../../lib/http-client.js";
-import { eventsOf, openTab } from "../../lib/presence.js";
-import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import type { Testbed } from "../../lib/testbed.js";
-import { Campaign, pick, untilEqual, type Violation } from "../harness/campaign.js";
-import { type Level, openClient, type StrictClient } from "../harness/strict-client.js";
-import { type Death, type Mortal, NODES } from "./deaths.js";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { eventsOf, openTab } from "../../lib/presence.ts";
+import { delay, inParallel, waitUntil } from "../../lib/support.ts";
+import type { Testbed } from "../../lib/testbed.ts";
+import { Campaign, pick, untilEqual, type Violation } from "../harness/campaign.ts";
+import { type Level, openClient, type StrictClient } from "../harness/strict-client.ts";
+import { type Death, type Mortal, NODES } from "./deaths.ts";
 
 export interface WillConditions {
   readonly testbed: Testbed;

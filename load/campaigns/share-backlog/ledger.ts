@@ -3,7 +3,7 @@
  * because millions of readings pass through.
  */
 import { closeSync, openSync, readSync } from "node:fs";
-import type { Report } from "../harness/campaign.js";
+import type { Report } from "../harness/campaign.ts";
 
 /** A reading that no worker can process. Each truck's readings are numbered from 1. */
 export interface BadReading {

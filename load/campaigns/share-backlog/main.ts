@@ -8,22 +8,22 @@
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Account, Administrator } from "../../lib/accounts.js";
-import { Cluster } from "../../lib/cluster.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import { askOnce, type Page, type Request } from "../../lib/http-client.js";
-import { cpuSeconds } from "../../lib/machine.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import { Options } from "../../lib/options.js";
-import type { Address } from "../../lib/server.js";
-import { delay, runMain, seededRandom, setDeadline } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { Campaign, PATIENCE_MS, runCases, untilEqual } from "../harness/campaign.js";
-import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
-import { startWorker, type WorkerPlan } from "../ordered-shares/workers.js";
-import { type BadReading, Ledger } from "./ledger.js";
-import { Supervisor } from "./supervisor.js";
+import { type Account, Administrator } from "../../lib/accounts.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import { askOnce, type Page, type Request } from "../../lib/http-client.ts";
+import { cpuSeconds } from "../../lib/machine.ts";
+import { openBatchPublisher } from "../../lib/mqtt-socket.ts";
+import { Options } from "../../lib/options.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, runMain, seededRandom, setDeadline } from "../../lib/support.ts";
+import { formatNumber } from "../../lib/table.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { Campaign, PATIENCE_MS, runCases, untilEqual } from "../harness/campaign.ts";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.ts";
+import { startWorker, type WorkerPlan } from "../ordered-shares/workers.ts";
+import { type BadReading, Ledger } from "./ledger.ts";
+import { Supervisor } from "./supervisor.ts";
 
 const BAD_PAYLOAD = "unreadable";
 /** The most worker restarts that the bad reading may cause. */

@@ -1,7 +1,7 @@
 /** Runs Paho workers as systemd would: one that exits is started again after a pause. */
-import type { Child } from "../../lib/children.js";
-import { delay } from "../../lib/support.js";
-import { spawnWorker, type WorkerPlan } from "../ordered-shares/workers.js";
+import type { Child } from "../../lib/children.ts";
+import { delay } from "../../lib/support.ts";
+import { spawnWorker, type WorkerPlan } from "../ordered-shares/workers.ts";
 
 const RESTART_MS = 2_000;
 

@@ -1,12 +1,12 @@
 /** The scenarios in which all three members are equally slow, so that another leader would not help. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import { checkStored } from "../half-working/stored.js";
-import { type ImpairableTestbed, withCluster } from "../half-working/testbed.js";
-import { timelineIn } from "../half-working/timeline.js";
-import { flood } from "./flood.js";
-import { Observation, type Run, type Scenario } from "./observation.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import { checkStored } from "../half-working/stored.ts";
+import { type ImpairableTestbed, withCluster } from "../half-working/testbed.ts";
+import { timelineIn } from "../half-working/timeline.ts";
+import { flood } from "./flood.ts";
+import { Observation, type Run, type Scenario } from "./observation.ts";
 
 const SECONDS = 600;
 /** The fraction of a core for each flooded member. With it, one process can overload two clusters, and both get the same share. */

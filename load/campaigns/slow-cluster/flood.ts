@@ -1,10 +1,10 @@
 /** Publishes batches on many connections, as fast as the nodes respond. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection } from "../../lib/http-client.js";
-import { letters } from "../../lib/noise.js";
-import { delay } from "../../lib/support.js";
-import { isSuccess } from "../harness/publishers.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { HttpConnection } from "../../lib/http-client.ts";
+import { letters } from "../../lib/noise.ts";
+import { delay } from "../../lib/support.ts";
+import { isSuccess } from "../harness/publishers.ts";
 
 const CONNECTIONS_PER_NODE = 64;
 const MESSAGES_PER_BATCH = 1_000;

@@ -4,22 +4,22 @@
  * suffer the same noise of the machine. docs/contributing/campaigns.md describes the scenarios.
  */
 
-import { Options } from "../../lib/options.js";
-import { repositoryRoot } from "../../lib/paths.js";
-import { builtCheckout, programOf } from "../../lib/releases.js";
+import { Options } from "../../lib/options.ts";
+import { repositoryRoot } from "../../lib/paths.ts";
+import { builtCheckout, programOf } from "../../lib/releases.ts";
 import {
   keepDirectory,
   removeDirectory,
   runMain,
   setDeadline,
   temporaryDirectory,
-} from "../../lib/support.js";
-import { markdownTable } from "../../lib/table.js";
-import { seconds } from "../half-working/case.js";
-import { messageOf } from "../harness/campaign.js";
-import { OVERLOAD, STARVED_CPUS, slowDisks } from "./all-slow.js";
-import { Outcome, type Scenario } from "./observation.js";
-import { slowReturn } from "./slow-return.js";
+} from "../../lib/support.ts";
+import { markdownTable } from "../../lib/table.ts";
+import { seconds } from "../half-working/case.ts";
+import { messageOf } from "../harness/campaign.ts";
+import { OVERLOAD, STARVED_CPUS, slowDisks } from "./all-slow.ts";
+import { Outcome, type Scenario } from "./observation.ts";
+import { slowReturn } from "./slow-return.ts";
 
 const SCENARIOS = {
   overload: OVERLOAD,

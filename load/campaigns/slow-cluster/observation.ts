@@ -1,13 +1,13 @@
 /** Observes a cluster under a light load: its elections, the problems that its members report, and its writes. */
 
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import { labelOf } from "../half-working/blame.js";
-import { Leadership } from "../half-working/leadership.js";
-import { type Progress, progressOf } from "../half-working/progress.js";
-import { Writers } from "../half-working/writers.js";
-import { Campaign, type Log } from "../harness/campaign.js";
-import { diagnosisAt, get, problemsOf, summaryOf } from "../health/diagnosis.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import { labelOf } from "../half-working/blame.ts";
+import { Leadership } from "../half-working/leadership.ts";
+import { type Progress, progressOf } from "../half-working/progress.ts";
+import { Writers } from "../half-working/writers.ts";
+import { Campaign, type Log } from "../harness/campaign.ts";
+import { diagnosisAt, get, problemsOf, summaryOf } from "../health/diagnosis.ts";
 
 const PUBLISHES_PER_SECOND = 6;
 const POLL_MS = 2_000;

@@ -3,16 +3,16 @@
  * time, but replacing it would only restart the transfer.
  */
 
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { fillWithNoise } from "../../lib/fill.js";
-import { waitUntil } from "../../lib/support.js";
-import { checkStored } from "../half-working/stored.js";
-import { type ImpairableTestbed, withCluster } from "../half-working/testbed.js";
-import { timelineIn } from "../half-working/timeline.js";
-import { until } from "../harness/campaign.js";
-import { countInLogs } from "../harness/edges.js";
-import { Observation, type Run, type Scenario } from "./observation.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { fillWithNoise } from "../../lib/fill.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { checkStored } from "../half-working/stored.ts";
+import { type ImpairableTestbed, withCluster } from "../half-working/testbed.ts";
+import { timelineIn } from "../half-working/timeline.ts";
+import { until } from "../harness/campaign.ts";
+import { countInLogs } from "../harness/edges.ts";
+import { Observation, type Run, type Scenario } from "./observation.ts";
 
 /**
  * The link's bandwidth and the `--snapshot-log-bytes` for each way of catching up. The small value makes the leader compact its

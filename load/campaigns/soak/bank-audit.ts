@@ -1,6 +1,6 @@
 /** Checks the money transfers against the journal, the balances and the responses that the workers got. It does no I/O. */
-import { groupBy, seededRandom } from "../../lib/support.js";
-import type { Violation } from "../harness/campaign.js";
+import { groupBy, seededRandom } from "../../lib/support.ts";
+import type { Violation } from "../harness/campaign.ts";
 
 export const OPENING_BALANCE = 10_000;
 

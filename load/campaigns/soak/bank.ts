@@ -1,5 +1,5 @@
 /** Bank accounts that are stored as retained values, and the job in which a worker transfers an amount between two accounts. */
-import type { PulledJob } from "../../lib/consumer-api.js";
+import type { PulledJob } from "../../lib/consumer-api.ts";
 import {
   type Ask,
   bodyOf,
@@ -8,8 +8,8 @@ import {
   committing,
   readValue,
   repeatable,
-} from "../../lib/retained-api.js";
-import { type Entry, OPENING_BALANCE, type Outcome, transferOf } from "./bank-audit.js";
+} from "../../lib/retained-api.ts";
+import { type Entry, OPENING_BALANCE, type Outcome, transferOf } from "./bank-audit.ts";
 
 /** One in this many jobs first writes a note to the journal. That write succeeds only if the worker still has the job's lease. */
 const ANNOUNCE_EVERY = 5;

@@ -1,5 +1,5 @@
 /** Checks a bridge by comparing the messages that its two brokers accepted. The check does not depend on how the bridge works. */
-import type { Violation } from "../harness/campaign.js";
+import type { Violation } from "../harness/campaign.ts";
 
 export type SideName = "near" | "far";
 

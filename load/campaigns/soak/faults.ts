@@ -2,13 +2,13 @@
 
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { delay } from "../../lib/support.js";
-import type { Cut } from "../../lib/testbed.js";
-import { type Log, PATIENCE_MS, pick, type Report, until, waitForMore } from "../harness/campaign.js";
-import { killWorkers, workersOf } from "../harness/edges.js";
-import { stopCleanly, wipeAndReplace } from "../harness/node-ends.js";
-import { LASTING_NODE, type Site } from "./site.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { delay } from "../../lib/support.ts";
+import type { Cut } from "../../lib/testbed.ts";
+import { type Log, PATIENCE_MS, pick, type Report, until, waitForMore } from "../harness/campaign.ts";
+import { killWorkers, workersOf } from "../harness/edges.ts";
+import { stopCleanly, wipeAndReplace } from "../harness/node-ends.ts";
+import { LASTING_NODE, type Site } from "./site.ts";
 
 export const KINDS = [
   "kill",

@@ -4,12 +4,12 @@
  * idempotency keys, the replies to requests, and the events of client connections.
  */
 
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
-import { letters } from "../../lib/noise.js";
-import { inParallel } from "../../lib/support.js";
-import { isSuccess } from "../harness/publishers.js";
-import { LASTING_NODE } from "./site.js";
-import type { Request, Stage } from "./stage.js";
+import { HttpConnection, topicPath } from "../../lib/http-client.ts";
+import { letters } from "../../lib/noise.ts";
+import { inParallel } from "../../lib/support.ts";
+import { isSuccess } from "../harness/publishers.ts";
+import { LASTING_NODE } from "./site.ts";
+import type { Request, Stage } from "./stage.ts";
 
 /**
  * The number of idempotency keys. A cluster remembers the newest 100,000, but their hash table doubles once more before

@@ -5,11 +5,11 @@
  */
 
 import { rmSync, writeFileSync } from "node:fs";
-import { delay } from "../../lib/support.js";
-import { until } from "../harness/campaign.js";
-import { fullDiskFile } from "./site.js";
-import type { Stage } from "./stage.js";
-import { Timetable } from "./timetable.js";
+import { delay } from "../../lib/support.ts";
+import { until } from "../harness/campaign.ts";
+import { fullDiskFile } from "./site.ts";
+import type { Stage } from "./stage.ts";
+import { Timetable } from "./timetable.ts";
 
 const TOPIC = "full-disk/due";
 const MESSAGES = 20;

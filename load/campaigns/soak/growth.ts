@@ -1,13 +1,13 @@
 /** Samples the members' resource usage during the soak test, and judges whether it still grows at the end. */
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { describeGrowth, judgeGrowth, type Trend, trendTable } from "../../lib/growth.js";
-import { delay } from "../../lib/support.js";
-import type { Table } from "../../lib/table.js";
-import type { Report } from "../harness/campaign.js";
-import { FIGURES, type Figure, GAIN_MAX, type Sample } from "./figures.js";
-import { sampleAll, sampleHeld } from "./samples.js";
-import { LASTING_NODE } from "./site.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { describeGrowth, judgeGrowth, type Trend, trendTable } from "../../lib/growth.ts";
+import { delay } from "../../lib/support.ts";
+import type { Table } from "../../lib/table.ts";
+import type { Report } from "../harness/campaign.ts";
+import { FIGURES, type Figure, GAIN_MAX, type Sample } from "./figures.ts";
+import { sampleAll, sampleHeld } from "./samples.ts";
+import { LASTING_NODE } from "./site.ts";
 
 const SAMPLE_MS = 5_000;
 /** The interval between samples of live memory. Each forces a garbage collection, which stops the node for about 100 ms. */

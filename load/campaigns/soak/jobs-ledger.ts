@@ -1,5 +1,5 @@
 /** Records what the soak test's job workers have reported, and checks it. It does no I/O. */
-import type { Violation } from "../harness/campaign.js";
+import type { Violation } from "../harness/campaign.ts";
 
 /** Returns a job's kind, by its number. A worker responds with "retry" to a "failing" job, and never responds to a "silent" job. */
 export function natureOf(job: number): "good" | "failing" | "silent" {

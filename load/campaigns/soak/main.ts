@@ -12,18 +12,18 @@
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
-import { Options } from "../../lib/options.js";
-import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
-import { formatNumber, renderText } from "../../lib/table.js";
-import { Campaign, inDirectory, messageOf, PATIENCE_MS, type Report } from "../harness/campaign.js";
-import { lastCode } from "../harness/node-ends.js";
-import { Faults, KINDS, type Kind } from "./faults.js";
-import { waitForRoom } from "./full-disk.js";
-import { Growth, tableOf } from "./growth.js";
-import { LASTING_NODE, type Site, startSite } from "./site.js";
-import { type Begin, type Feature, RETRY_MS, Stage } from "./stage.js";
-import { Throttle } from "./throttle.js";
+import { GROWTH_MINUTES_MIN } from "../../lib/growth.ts";
+import { Options } from "../../lib/options.ts";
+import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.ts";
+import { formatNumber, renderText } from "../../lib/table.ts";
+import { Campaign, inDirectory, messageOf, PATIENCE_MS, type Report } from "../harness/campaign.ts";
+import { lastCode } from "../harness/node-ends.ts";
+import { Faults, KINDS, type Kind } from "./faults.ts";
+import { waitForRoom } from "./full-disk.ts";
+import { Growth, tableOf } from "./growth.ts";
+import { LASTING_NODE, type Site, startSite } from "./site.ts";
+import { type Begin, type Feature, RETRY_MS, Stage } from "./stage.ts";
+import { Throttle } from "./throttle.ts";
 
 const FEATURES = new URL("./features/", import.meta.url);
 const FEATURE_NAMES = readdirSync(FEATURES).flatMap((file) =>

@@ -1,7 +1,7 @@
 /** Reads a node's live memory from outside. On a signal, probe.ts collects garbage in the node and prints the figures. */
-import type { Child } from "../../lib/children.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { builtFile } from "../../lib/paths.js";
+import type { Child } from "../../lib/children.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { builtFile } from "../../lib/paths.ts";
 
 export interface Memory {
   /** The size of the heap, excluding `codeMiB`. */

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { getHeapSpaceStatistics } from "node:v8";
-import { MEMORY_LINE, type Memory } from "./memory.js";
+import { MEMORY_LINE, type Memory } from "./memory.ts";
 
 const MIB = 1024 * 1024;
 

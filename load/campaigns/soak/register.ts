@@ -1,5 +1,5 @@
 /** Checks a topic whose only writer publishes rising numbers, one at a time. A number may be stored twice, but never after a higher number. */
-import type { Report } from "../harness/campaign.js";
+import type { Report } from "../harness/campaign.ts";
 
 export class Register {
   readonly topic: string;

@@ -4,9 +4,9 @@
  * subscribers.
  */
 
-import { letters } from "../../lib/noise.js";
-import type { Report } from "../harness/campaign.js";
-import { Numbering } from "../harness/deliveries.js";
+import { letters } from "../../lib/noise.ts";
+import type { Report } from "../harness/campaign.ts";
+import { Numbering } from "../harness/deliveries.ts";
 
 /** Matches the start of a payload: the name of its sequence, a colon, its number and a space. */
 const KEY = /^([\w-]+):(\d+) /;

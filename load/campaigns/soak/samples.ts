@@ -1,12 +1,12 @@
 /** Samples each node's file descriptors, sockets, disk and memory. It also samples the live memory of the node that is never restarted. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { bytesUnder } from "../../lib/disk-use.js";
-import { HttpConnection } from "../../lib/http-client.js";
-import type { Sample } from "./figures.js";
-import { askMemory } from "./memory.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { bytesUnder } from "../../lib/disk-use.ts";
+import { HttpConnection } from "../../lib/http-client.ts";
+import type { Sample } from "./figures.ts";
+import { askMemory } from "./memory.ts";
 
 const MIB = 1024 * 1024;
 const METRICS_TIMEOUT_MS = 3_000;

@@ -1,14 +1,14 @@
 /** The soak test's processes: three members, two of them with workers, and an edge. Authentication is on, and every link has a proxy. */
 import { join } from "node:path";
-import { type Account, Administrator } from "../../lib/accounts.js";
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { ProxyNetwork } from "../../lib/proxy-network.js";
-import type { Address } from "../../lib/server.js";
-import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
-import { WallClocks } from "../../lib/wall-clocks.js";
-import { WORKER_FLAGS } from "../harness/edges.js";
-import { probeArgs } from "./memory.js";
+import { type Account, Administrator } from "../../lib/accounts.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { ProxyNetwork } from "../../lib/proxy-network.ts";
+import type { Address } from "../../lib/server.ts";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
+import { WallClocks } from "../../lib/wall-clocks.ts";
+import { WORKER_FLAGS } from "../harness/edges.ts";
+import { probeArgs } from "./memory.ts";
 
 /** The id of the node that is never restarted and has no worker processes, so that a slow leak shows there. */
 export const LASTING_NODE = 1;

@@ -3,9 +3,9 @@
  * gets a user with the file's name, who may read and write the topics under that name.
  */
 
-import type { Account } from "../../lib/accounts.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { BATCH_BODY, type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
+import type { Account } from "../../lib/accounts.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { BATCH_BODY, type ConsumerView, JSON_BODY } from "../../lib/consumer-api.ts";
 import {
   type Answer,
   type HistoryRecord,
@@ -13,21 +13,21 @@ import {
   type Page,
   type Request,
   topicPath,
-} from "../../lib/http-client.js";
-import type { Address } from "../../lib/server.js";
-import { delay, waitUntil } from "../../lib/support.js";
-import { messageOf, PATIENCE_MS, pick, type Report, until, untilEqual } from "../harness/campaign.js";
-import { ResumingStream } from "../harness/follower.js";
-import { isSuccess } from "../harness/publishers.js";
+} from "../../lib/http-client.ts";
+import type { Address } from "../../lib/server.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
+import { messageOf, PATIENCE_MS, pick, type Report, until, untilEqual } from "../harness/campaign.ts";
+import { ResumingStream } from "../harness/follower.ts";
+import { isSuccess } from "../harness/publishers.ts";
 import {
   type ClientEvents,
   type ClientOptions,
   ClientStore,
   openClient,
   type StrictClient,
-} from "../harness/strict-client.js";
-import { type Site, SLOTS } from "./site.js";
-import type { Throttle } from "./throttle.js";
+} from "../harness/strict-client.ts";
+import { type Site, SLOTS } from "./site.ts";
+import type { Throttle } from "./throttle.ts";
 
 /** Sets a feature up before the first fault. The feature adds its load as tasks, by calling `run` and `repeat`. */
 export type Begin = (stage: Stage) => Promise<Feature>;

@@ -1,6 +1,6 @@
 /** Checks messages that the cluster publishes after a delay: each comes once and not early, or never if it was cancelled. */
-import { waitUntil } from "../../lib/support.js";
-import { PATIENCE_MS, type Report } from "../harness/campaign.js";
+import { waitUntil } from "../../lib/support.ts";
+import { PATIENCE_MS, type Report } from "../harness/campaign.ts";
 
 /** The tolerance for early messages. A new leader's log time may lag by the network latency between two nodes. */
 const SPREAD_MS = 50;

@@ -1,10 +1,10 @@
 import { strict as assert } from "node:assert";
-import { askJson, withJson } from "../../lib/ask-cluster.js";
-import type { Cluster } from "../../lib/cluster.js";
-import type { HistoryRecord, Request } from "../../lib/http-client.js";
-import { bodyOf } from "../../lib/retained-api.js";
-import { askAt } from "../harness/probes.js";
-import type { Feature } from "./feature.js";
+import { askJson, withJson } from "../../lib/ask-cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { HistoryRecord, Request } from "../../lib/http-client.ts";
+import { bodyOf } from "../../lib/retained-api.ts";
+import { askAt } from "../harness/probes.ts";
+import type { Feature } from "./feature.ts";
 
 const RULE = { filter: "fridges/+", when: "t > 8" };
 /** The requests that use alarms, by path. */

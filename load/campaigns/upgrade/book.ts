@@ -1,6 +1,6 @@
 /** Records the publishes during an upgrade. QoS 1 publishers resend after a broken connection, so a message may be stored twice. */
 
-import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
+import { type Attempt, History, keyOf, parseKey } from "../harness/history.ts";
 
 const COPY_MARK = "~";
 

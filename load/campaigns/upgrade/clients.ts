@@ -4,16 +4,16 @@
  */
 
 import { EventSource } from "eventsource";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { type HistoryRecord, topicPath } from "../../lib/http-client.js";
-import { delay } from "../../lib/support.js";
-import { type Report, until } from "../harness/campaign.js";
-import type { Seen } from "../harness/checker.js";
-import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
-import { KeptSession, type KeptSessionOptions } from "../harness/kept-session.js";
-import type { Level, Outbound } from "../harness/strict-client.js";
-import type { Book } from "./book.js";
-import type { Doors } from "./doors.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { type HistoryRecord, topicPath } from "../../lib/http-client.ts";
+import { delay } from "../../lib/support.ts";
+import { type Report, until } from "../harness/campaign.ts";
+import type { Seen } from "../harness/checker.ts";
+import { type Attempt, keyInPayload, payloadOf } from "../harness/history.ts";
+import { KeptSession, type KeptSessionOptions } from "../harness/kept-session.ts";
+import type { Level, Outbound } from "../harness/strict-client.ts";
+import type { Book } from "./book.ts";
+import type { Doors } from "./doors.ts";
 
 const RETRY_MS = 50;
 /** The timeout for a response. A node responds to a publish within ten seconds, even without a leader. */

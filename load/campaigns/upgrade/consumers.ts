@@ -1,17 +1,17 @@
 /** Tests that consumers and delayed messages work throughout an upgrade, also with messages from before it. */
 
 import { strict as assert } from "node:assert";
-import { recordsOf } from "../../lib/ask-cluster.js";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { finish, pull } from "../../lib/consumer-api.js";
-import { type HistoryRecord, HttpConnection, type Request } from "../../lib/http-client.js";
-import { bodyOf } from "../../lib/retained-api.js";
-import { until, untilEqual } from "../harness/campaign.js";
-import { readStore } from "../harness/inspect.js";
-import { askAt, delayedOf } from "../harness/probes.js";
-import { TOPICS } from "./crowd.js";
-import { type Feature, putting } from "./feature.js";
+import { recordsOf } from "../../lib/ask-cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { finish, pull } from "../../lib/consumer-api.ts";
+import { type HistoryRecord, HttpConnection, type Request } from "../../lib/http-client.ts";
+import { bodyOf } from "../../lib/retained-api.ts";
+import { until, untilEqual } from "../harness/campaign.ts";
+import { readStore } from "../harness/inspect.ts";
+import { askAt, delayedOf } from "../harness/probes.ts";
+import { TOPICS } from "./crowd.ts";
+import { type Feature, putting } from "./feature.ts";
 
 const CONSUMER = "archive";
 const DELAYED_TOPIC = "later";

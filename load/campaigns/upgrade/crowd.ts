@@ -3,18 +3,18 @@
  * message once and in order.
  */
 
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { waitUntil } from "../../lib/support.js";
-import { type Campaign, messageOf, type Report, until, waitForMore } from "../harness/campaign.js";
-import type { StoredTopics } from "../harness/checker.js";
-import { Audit } from "../harness/deliveries.js";
-import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
-import { checkSessions, checkStores, checkStreams, readStore } from "../harness/inspect.js";
-import type { KeptSession } from "../harness/kept-session.js";
-import { StallMeter } from "../harness/stall-meter.js";
-import { type ClientEvents, type Level, openClient, type Will } from "../harness/strict-client.js";
-import { Book } from "./book.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { waitUntil } from "../../lib/support.ts";
+import { type Campaign, messageOf, type Report, until, waitForMore } from "../harness/campaign.ts";
+import type { StoredTopics } from "../harness/checker.ts";
+import { Audit } from "../harness/deliveries.ts";
+import { type Attempt, keyInPayload, payloadOf } from "../harness/history.ts";
+import { checkSessions, checkStores, checkStreams, readStore } from "../harness/inspect.ts";
+import type { KeptSession } from "../harness/kept-session.ts";
+import { StallMeter } from "../harness/stall-meter.ts";
+import { type ClientEvents, type Level, openClient, type Will } from "../harness/strict-client.ts";
+import { Book } from "./book.ts";
 import {
   FailoverClient,
   httpPublisher,
@@ -22,8 +22,8 @@ import {
   openSession,
   type Publisher,
   StreamReader,
-} from "./clients.js";
-import { Doors } from "./doors.js";
+} from "./clients.ts";
+import { Doors } from "./doors.ts";
 
 const WILLS_TOPIC = "upgrade/wills";
 /** The will delay. It is longer than a node takes to stop, and shorter than a round. */

@@ -1,7 +1,7 @@
 /** Defines how the upgrade campaign checks a feature. The checks start on the older build, and each step rejects if a guarantee is broken. */
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
-import type { Request } from "../../lib/http-client.js";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { JSON_BODY } from "../../lib/consumer-api.ts";
+import type { Request } from "../../lib/http-client.ts";
 
 export interface Feature {
   /** Called for an upgraded member while an older process still runs. */

@@ -5,13 +5,13 @@
  *
  *   npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]
  */
-import { Options } from "../../lib/options.js";
-import { builtFile } from "../../lib/paths.js";
-import { builtCheckout, LAST_RELEASE, programOf } from "../../lib/releases.js";
-import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
-import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { inDirectory } from "../harness/campaign.js";
-import { ORDERS, type RoundReport, runRound } from "./round.js";
+import { Options } from "../../lib/options.ts";
+import { builtFile } from "../../lib/paths.ts";
+import { builtCheckout, LAST_RELEASE, programOf } from "../../lib/releases.ts";
+import { runMain, seededRandom, setDeadline } from "../../lib/support.ts";
+import { formatMs, formatNumber, renderText } from "../../lib/table.ts";
+import { inDirectory } from "../harness/campaign.ts";
+import { ORDERS, type RoundReport, runRound } from "./round.ts";
 
 const { log } = console;
 

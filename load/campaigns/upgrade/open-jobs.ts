@@ -1,10 +1,10 @@
-import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
-import { Cluster } from "../../lib/cluster.js";
-import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.js";
-import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTestbed } from "../../lib/testbed.js";
-import { Receiver } from "../harness/webhook-receiver.js";
-import type { Feature } from "./feature.js";
+import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.ts";
+import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { LoopbackTestbed } from "../../lib/testbed.ts";
+import { Receiver } from "../harness/webhook-receiver.ts";
+import type { Feature } from "./feature.ts";
 
 const TOPICS = 100;
 /** The number of jobs in each topic. In total, that is more jobs than the older build can hold in its replicated state at once. */

@@ -3,10 +3,10 @@
  * old and new processes agree.
  */
 import { strict as assert } from "node:assert";
-import type { Cluster } from "../../lib/cluster.js";
-import { askOnce } from "../../lib/http-client.js";
-import { patching, readValue } from "../../lib/retained-api.js";
-import { askAt } from "../harness/probes.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { patching, readValue } from "../../lib/retained-api.ts";
+import { askAt } from "../harness/probes.ts";
 
 const TOPIC = "shop/document";
 const DOCUMENT_BYTES = 900_000;

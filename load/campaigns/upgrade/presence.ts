@@ -1,9 +1,9 @@
 /** Tests that a presence works after an upgrade, and ends when its node restarts. */
 
-import type { Cluster } from "../../lib/cluster.js";
-import { eventsOf, openTab } from "../../lib/presence.js";
-import { untilEqual } from "../harness/campaign.js";
-import type { Feature } from "./feature.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { eventsOf, openTab } from "../../lib/presence.ts";
+import { untilEqual } from "../harness/campaign.ts";
+import type { Feature } from "./feature.ts";
 
 const TOPIC = "online/upgraded";
 

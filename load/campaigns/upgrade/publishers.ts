@@ -1,14 +1,14 @@
 /** Checks the publishers of the load's messages, including its wills and retained values, on every member and edge. */
 
 import { strict as assert } from "node:assert";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import { type HistoryRecord, HttpConnection, readHistory } from "../../lib/http-client.js";
-import { bodyOf } from "../../lib/retained-api.js";
-import { keyInPayload, parseKey } from "../harness/history.js";
-import { askAt } from "../harness/probes.js";
-import { ALL_TOPICS, RETAINED_TOPICS } from "./crowd.js";
-import type { Feature } from "./feature.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import { type HistoryRecord, HttpConnection, readHistory } from "../../lib/http-client.ts";
+import { bodyOf } from "../../lib/retained-api.ts";
+import { keyInPayload, parseKey } from "../harness/history.ts";
+import { askAt } from "../harness/probes.ts";
+import { ALL_TOPICS, RETAINED_TOPICS } from "./crowd.ts";
+import type { Feature } from "./feature.ts";
 
 const MARKER_TOPIC = "markers/publishers";
 

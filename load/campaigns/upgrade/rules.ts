@@ -1,13 +1,13 @@
 /** Tests that a retention rule of the older build stays in force. */
 
 import { strict as assert } from "node:assert";
-import type { Cluster } from "../../lib/cluster.js";
-import { askOnce } from "../../lib/http-client.js";
-import { payloadsOf } from "../../lib/presence.js";
-import { bodyOf } from "../../lib/retained-api.js";
-import { untilEqual } from "../harness/campaign.js";
-import { askAt } from "../harness/probes.js";
-import { type Feature, putting } from "./feature.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { askOnce } from "../../lib/http-client.ts";
+import { payloadsOf } from "../../lib/presence.ts";
+import { bodyOf } from "../../lib/retained-api.ts";
+import { untilEqual } from "../harness/campaign.ts";
+import { askAt } from "../harness/probes.ts";
+import { type Feature, putting } from "./feature.ts";
 
 const MESSAGES = "/topic/messages?topic=ruled/a";
 /** The request that sets the rule. Its size limit is so small that the two messages that it keeps already exceed it. */

@@ -1,10 +1,10 @@
 /** Tests a feature that the last release lacks. Its commands would stop an older process, so they must be refused until the upgrade is complete. */
 import { strict as assert } from "node:assert";
-import type { Cluster } from "../../lib/cluster.js";
-import { until } from "../harness/campaign.js";
-import { askAt } from "../harness/probes.js";
-import { isSuccess } from "../harness/publishers.js";
-import { type Feature, putting } from "./feature.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import { until } from "../harness/campaign.ts";
+import { askAt } from "../harness/probes.ts";
+import { isSuccess } from "../harness/publishers.ts";
+import { type Feature, putting } from "./feature.ts";
 
 const SET_SCHEMA = putting("/schemas?filter=typed/%23", { type: "number" });
 

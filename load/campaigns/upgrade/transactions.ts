@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
-import type { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Answer } from "../../lib/http-client.js";
+import type { Cluster } from "../../lib/cluster.ts";
+import type { ClusterNode } from "../../lib/cluster-node.ts";
+import type { Answer } from "../../lib/http-client.ts";
 import {
   bodyOf,
   committing,
@@ -13,7 +13,7 @@ import {
   repeatable,
   writeOverMqtt,
   writing,
-} from "../../lib/retained-api.js";
+} from "../../lib/retained-api.ts";
 import {
   addJobs,
   askAt,
@@ -22,8 +22,8 @@ import {
   scheduling,
   takeJob,
   withMqtt,
-} from "../harness/probes.js";
-import type { Feature } from "./feature.js";
+} from "../harness/probes.ts";
+import type { Feature } from "./feature.ts";
 
 const OLD = '{"old":1}';
 const NEW = '{"new":2}';

@@ -1,8 +1,8 @@
 /** Tests the guarantees that an MQTT.js client gets in both MQTT 3.1.1 and 5.0. */
 import { deepEqual, equal } from "node:assert/strict";
 import type { IClientOptions } from "mqtt";
-import type { Specification } from "./clients.js";
-import { type Clients, publishAll } from "./clients.js";
+import type { Specification } from "./clients.ts";
+import { type Clients, publishAll } from "./clients.ts";
 
 /** Returns the options for a persistent session in the client's MQTT version. */
 function kept({ version }: Clients): IClientOptions {

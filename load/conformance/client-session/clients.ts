@@ -2,8 +2,8 @@
 
 import { EventEmitter, once } from "node:events";
 import mqtt, { type IClientOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
-import type { Address } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
+import type { Address } from "../../lib/server.ts";
+import { waitUntil } from "../../lib/support.ts";
 
 /** 4 is MQTT 3.1.1, 5 is MQTT 5.0. */
 export type Version = 4 | 5;

@@ -1,10 +1,10 @@
 /** Runs our own tests of an MQTT.js client's session against a broker. They need no external checkout. */
-import type { Address } from "../../lib/server.js";
-import { CLIENT_SESSION } from "../deviations.js";
-import type { Failure, SuiteReport } from "../report.js";
-import { BOTH_VERSIONS } from "./both-versions.js";
-import { Clients, type Specification, VERSION_NAMES, type Version } from "./clients.js";
-import { VERSION_5 } from "./version-5.js";
+import type { Address } from "../../lib/server.ts";
+import { CLIENT_SESSION } from "../deviations.ts";
+import type { Failure, SuiteReport } from "../report.ts";
+import { BOTH_VERSIONS } from "./both-versions.ts";
+import { Clients, type Specification, VERSION_NAMES, type Version } from "./clients.ts";
+import { VERSION_5 } from "./version-5.ts";
 
 export const SPECIFICATIONS: Readonly<Record<Version, readonly Specification[]>> = {
   4: BOTH_VERSIONS,

@@ -1,8 +1,8 @@
 /** Tests the guarantees that an MQTT.js client gets only in MQTT 5.0. */
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import type { IDisconnectPacket, IPublishPacket, Packet } from "mqtt";
-import type { Specification } from "./clients.js";
-import { type Clients, eventually, publishAll } from "./clients.js";
+import type { Specification } from "./clients.ts";
+import { type Clients, eventually, publishAll } from "./clients.ts";
 
 const SESSION_TAKEN_OVER = 0x8e;
 const NO_SUBSCRIPTION_EXISTED = 0x11;

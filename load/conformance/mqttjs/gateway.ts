@@ -10,9 +10,9 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import mqtt from "mqtt";
-import { PacketReader, PUBACK, PUBCOMP, PUBLISH, PUBREC, packet } from "../../lib/mqtt-packets.js";
-import type { Address } from "../../lib/server.js";
-import type { TestLine } from "./lines.js";
+import { PacketReader, PUBACK, PUBCOMP, PUBLISH, PUBREC, packet } from "../../lib/mqtt-packets.ts";
+import type { Address } from "../../lib/server.ts";
+import type { TestLine } from "./lines.ts";
 
 /**
  * Relays a test client's connection to the broker. As with the original mock server, the test sees the client's

@@ -4,12 +4,12 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { builtFile } from "../../lib/paths.js";
-import type { Address } from "../../lib/server.js";
-import { MQTTJS_TESTS } from "../deviations.js";
-import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.js";
-import { type Outcome, Outcomes, testLine } from "./lines.js";
+import { Child } from "../../lib/children.ts";
+import { builtFile } from "../../lib/paths.ts";
+import type { Address } from "../../lib/server.ts";
+import { MQTTJS_TESTS } from "../deviations.ts";
+import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.ts";
+import { type Outcome, Outcomes, testLine } from "./lines.ts";
 
 const FILES = ["client.ts", "client_mqtt5.ts", "unique_message_id_provider_client.ts"];
 const FILE_MS_MAX = 300_000;

@@ -2,11 +2,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { Child } from "../../lib/children.js";
-import { findProgram } from "../../lib/paths.js";
-import type { Address } from "../../lib/server.js";
-import { deviationOf, PAHO_5, PAHO_311 } from "../deviations.js";
-import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.js";
+import { Child } from "../../lib/children.ts";
+import { findProgram } from "../../lib/paths.ts";
+import type { Address } from "../../lib/server.ts";
+import { deviationOf, PAHO_5, PAHO_311 } from "../deviations.ts";
+import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.ts";
 
 /**
  * A Python script that runs one test of a Paho suite. The suite's main program does the setup, and our replacement for

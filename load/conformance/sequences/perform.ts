@@ -4,10 +4,10 @@
  */
 import { connect, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
-import { PacketReader } from "../../lib/mqtt-packets.js";
-import type { Address } from "../../lib/server.js";
-import { type Answer, ChosenIds, CONNACK, DISCONNECT, isSameAnswer, PUBLISH } from "./answer.js";
-import type { Sequence, Step } from "./files.js";
+import { PacketReader } from "../../lib/mqtt-packets.ts";
+import type { Address } from "../../lib/server.ts";
+import { type Answer, ChosenIds, CONNACK, DISCONNECT, isSameAnswer, PUBLISH } from "./answer.ts";
+import type { Sequence, Step } from "./files.ts";
 
 /** The result of a read: a packet, a closed connection, or a timeout. */
 export type Heard = Answer | "closed" | "silence";

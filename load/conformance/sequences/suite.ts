@@ -4,12 +4,12 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Address } from "../../lib/server.js";
-import { inParallel } from "../../lib/support.js";
-import { SEQUENCES } from "../deviations.js";
-import { type Failure, notRun, type SuiteReport } from "../report.js";
-import { readSequences, type Sequence, type Step } from "./files.js";
-import { perform } from "./perform.js";
+import type { Address } from "../../lib/server.ts";
+import { inParallel } from "../../lib/support.ts";
+import { SEQUENCES } from "../deviations.ts";
+import { type Failure, notRun, type SuiteReport } from "../report.ts";
+import { readSequences, type Sequence, type Step } from "./files.ts";
+import { perform } from "./perform.ts";
 
 const WIDTH = 8;
 const PATIENCE_MS = 5_000;

@@ -2,9 +2,9 @@
  * Validates user names, group names and access control changes. The state machine's results depend on these
  * checks, so changing a check requires a new cluster version.
  */
-import { limits } from "../limits/limits.js";
-import { isPrintable, isTopicFilter, utf8Bytes } from "../topic-names/topic-name.js";
-import { type AccessChange, ANONYMOUS, EVERYONE, LIMIT_NAMES, USERS, type User } from "./model.js";
+import { limits } from "../limits/limits.ts";
+import { isPrintable, isTopicFilter, utf8Bytes } from "../topic-names/topic-name.ts";
+import { type AccessChange, ANONYMOUS, EVERYONE, LIMIT_NAMES, USERS, type User } from "./model.ts";
 
 const NAME_RULE = `1 to ${limits.accessNameBytesMax} bytes without control characters`;
 

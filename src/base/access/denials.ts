@@ -1,7 +1,7 @@
 /** Turns deny rules into the topic filters that they deny to one client. */
-import { ALARMS_PREFIX, DEAD_PREFIX, isTopicFilter } from "../topic-names/topic-name.js";
-import { expand, fillIn } from "./filters.js";
-import type { AccessGrant } from "./model.js";
+import { ALARMS_PREFIX, DEAD_PREFIX, isTopicFilter } from "../topic-names/topic-name.ts";
+import { expand, fillIn } from "./filters.ts";
+import type { AccessGrant } from "./model.ts";
 
 /** A deny rule as it applies to one client. */
 export interface Denial {

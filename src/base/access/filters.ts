@@ -1,5 +1,5 @@
 /** Operations on topic filters: intersection, containment, and expansion of the placeholders in grants. */
-import { filterMatches, isTopicFilter, levels } from "../topic-names/topic-name.js";
+import { filterMatches, isTopicFilter, levels } from "../topic-names/topic-name.ts";
 
 const PLACEHOLDER = /%[uc%]/g;
 const NOT_A_LEVEL = /^$|[+#/]/;

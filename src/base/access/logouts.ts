@@ -2,8 +2,8 @@
  * Tracks session cookies that were revoked by a logout and have not expired yet. Only the state machine
  * modifies this state.
  */
-import { limits } from "../limits/limits.js";
-import type { Identity } from "./model.js";
+import { limits } from "../limits/limits.ts";
+import type { Identity } from "./model.ts";
 
 export interface Logout {
   /** The identifier of the revoked cookie, as in `Identity.cookie`. */

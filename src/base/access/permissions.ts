@@ -2,10 +2,10 @@
  * The permissions of one identity, compiled from its grants and deny rules. Every way of reading or writing a
  * topic is decided here. They are immutable: a change to the access rules creates new objects.
  */
-import { bridgeOf, filterMatches, isReplyTopic, isWildcard, utf8Bytes } from "../topic-names/topic-name.js";
-import type { Denial } from "./denials.js";
-import { areNarrowedAlike, covers, type Narrowed, overlap } from "./filters.js";
-import { type AccessGrant, NO_LIMITS, type Permission, type UserLimits } from "./model.js";
+import { bridgeOf, filterMatches, isReplyTopic, isWildcard, utf8Bytes } from "../topic-names/topic-name.ts";
+import type { Denial } from "./denials.ts";
+import { areNarrowedAlike, covers, type Narrowed, overlap } from "./filters.ts";
+import { type AccessGrant, NO_LIMITS, type Permission, type UserLimits } from "./model.ts";
 
 /**
  * If a client is granted at most this many topic filters, a permission check simply tests each one and caches

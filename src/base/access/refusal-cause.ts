@@ -1,7 +1,7 @@
 /** Decides whether to tell a refused client that a deny rule applies, instead of advising it to ask for a grant. */
-import { covers, overlap } from "./filters.js";
-import type { Permission } from "./model.js";
-import type { Permissions } from "./permissions.js";
+import { covers, overlap } from "./filters.ts";
+import type { Permission } from "./model.ts";
+import type { Permissions } from "./permissions.ts";
 
 /**
  * The reason for a client that a deny rule refuses. It does not name the rule, whose filter could reveal a

@@ -1,6 +1,6 @@
 /** The table of revoked tokens and client certificates. Only the state machine modifies it. */
-import type { CertificateId, Identity } from "./model.js";
-import { TokenObservations } from "./token-observations.js";
+import type { CertificateId, Identity } from "./model.ts";
+import { TokenObservations } from "./token-observations.ts";
 
 /**
  * What a revocation names: all of a user's earlier tokens, one token, or one certificate (since cluster version 12).

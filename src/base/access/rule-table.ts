@@ -1,5 +1,5 @@
 /** A set of grants or of deny rules, indexed by the user or group to which they apply. */
-import type { AccessGrant } from "./model.js";
+import type { AccessGrant } from "./model.ts";
 
 export class RuleTable {
   /** The rules, keyed by user or group, and then by permission and filter. */

@@ -2,10 +2,10 @@
  * The access rules (users, grants, deny rules, limits, token issuers and revocations) and the authorization
  * decisions based on them. Only the state machine modifies the rules.
  */
-import { isImpliedGroup } from "./check.js";
-import { denialOf } from "./denials.js";
-import { expand } from "./filters.js";
-import { Logouts } from "./logouts.js";
+import { isImpliedGroup } from "./check.ts";
+import { denialOf } from "./denials.ts";
+import { expand } from "./filters.ts";
+import { Logouts } from "./logouts.ts";
 import {
   type AccessChange,
   type AccessGrant,
@@ -25,10 +25,10 @@ import {
   USERS,
   type User,
   type UserLimits,
-} from "./model.js";
-import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./permissions.js";
-import { isTargetOf, Revocations, type RevocationTarget } from "./revocations.js";
-import { RuleTable } from "./rule-table.js";
+} from "./model.ts";
+import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./permissions.ts";
+import { isTargetOf, Revocations, type RevocationTarget } from "./revocations.ts";
+import { RuleTable } from "./rule-table.ts";
 
 /**
  * A stored user or token issuer, plus the version of the access rules (`revision`) from which its logins are

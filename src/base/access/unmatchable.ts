@@ -5,8 +5,8 @@ import {
   DEAD_PREFIX,
   PINS_PREFIX,
   REPLY_PREFIX,
-} from "../topic-names/topic-name.js";
-import { type AccessGrant, ADMINS, ANONYMOUS } from "./model.js";
+} from "../topic-names/topic-name.ts";
+import { type AccessGrant, ADMINS, ANONYMOUS } from "./model.ts";
 
 /** The first levels of the broker's own topics. No other topic begins with `$`. */
 const RESERVED = ["$SYS/", ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX, PINS_PREFIX, REPLY_PREFIX];

@@ -2,7 +2,7 @@
  * A reader for untrusted binary data. It checks bounds, UTF-8 validity and the safe integer range. All
  * failures throw `FatalError` with a code chosen by the caller.
  */
-import { FatalError } from "../errors.js";
+import { FatalError } from "../errors.ts";
 
 /**
  * The place value of a varint's eighth and last byte. Eight bytes hold 56 bits, enough for a 53-bit safe

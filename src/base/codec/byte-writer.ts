@@ -3,7 +3,7 @@
  * 1), and strings are length-prefixed UTF-8. It reuses one growing scratch buffer, and `take` returns an
  * exact-size copy.
  */
-import { FatalError } from "../errors.js";
+import { FatalError } from "../errors.ts";
 
 /**
  * The maximum string length for the ASCII fast path. Copying a short string byte by byte is faster than a

@@ -1,5 +1,5 @@
-import type { ByteReader } from "./byte-reader.js";
-import type { ByteWriter } from "./byte-writer.js";
+import type { ByteReader } from "./byte-reader.ts";
+import type { ByteWriter } from "./byte-writer.ts";
 
 /**
  * What the encoder remembers about the commands already written to a batch, which becomes one Raft log entry.

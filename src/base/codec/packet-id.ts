@@ -1,7 +1,7 @@
 /** Encodes and decodes MQTT packet identifiers in commands and state records. */
-import { FatalError } from "../errors.js";
-import type { ByteReader } from "./byte-reader.js";
-import type { ByteWriter } from "./byte-writer.js";
+import { FatalError } from "../errors.ts";
+import type { ByteReader } from "./byte-reader.ts";
+import type { ByteWriter } from "./byte-writer.ts";
 
 const PACKET_ID_MAX = 0xffff;
 

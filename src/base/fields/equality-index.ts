@@ -2,9 +2,9 @@
  * An index of equality conditions on JSON fields, such as `id = 7`. Given a field's value, it finds the
  * matching conditions by hash lookup instead of testing each one.
  */
-import { type FieldValue, meets } from "./field-value.js";
-import { Interned } from "./interned.js";
-import type { FieldCondition, FieldPath } from "./syntax.js";
+import { type FieldValue, meets } from "./field-value.ts";
+import { Interned } from "./interned.ts";
+import type { FieldCondition, FieldPath } from "./syntax.ts";
 
 type Entry<Item> = readonly [FieldCondition, Item];
 type ByValue<Item> = Map<string | number | null, Entry<Item>[]>;

@@ -1,4 +1,4 @@
-import type { FieldCondition, FieldPath } from "./syntax.js";
+import type { FieldCondition, FieldPath } from "./syntax.ts";
 
 /**
  * Interns field paths or conditions: equal values map to the same object, so that they can be used as `Map`

@@ -3,11 +3,11 @@
  * trie says which keys and array elements are wanted. A path may be hundreds of levels deep, so trie nodes
  * are built only when a payload actually contains that level.
  */
-import { EqualityIndex } from "./equality-index.js";
-import type { FieldValue } from "./field-value.js";
-import { Interned } from "./interned.js";
-import type { FieldCondition, FieldPath } from "./syntax.js";
-import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
+import { EqualityIndex } from "./equality-index.ts";
+import type { FieldValue } from "./field-value.ts";
+import { Interned } from "./interned.ts";
+import type { FieldCondition, FieldPath } from "./syntax.ts";
+import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.ts";
 
 /**
  * The maximum number of nodes in a trie of JSON field paths that keep their children in memory. This bounds

@@ -8,11 +8,11 @@
  * The replicated state machine raises alarms from these fields, so all nodes must get identical results.
  * Changing the result for any payload requires a new cluster version.
  */
-import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.js";
-import { FieldValue } from "./field-value.js";
-import { Interned } from "./interned.js";
-import { type Elements, PathNode } from "./path-tree.js";
-import type { FieldPath } from "./syntax.js";
+import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.ts";
+import { FieldValue } from "./field-value.ts";
+import { Interned } from "./interned.ts";
+import { type Elements, PathNode } from "./path-tree.ts";
+import type { FieldPath } from "./syntax.ts";
 import {
   afterKey,
   afterSpace,
@@ -24,7 +24,7 @@ import {
   OPEN_ARRAY,
   OPEN_OBJECT,
   startOf,
-} from "./tokens.js";
+} from "./tokens.ts";
 
 /**
  * Returns the value of the field at `path` in one JSON payload. Paths are compared by identity, so pass the

@@ -2,8 +2,8 @@
  * Helpers that skip over tokens in JSON bytes. They tolerate malformed input, so a returned offset may lie
  * past the end.
  */
-import { limits } from "../limits/limits.js";
-import { plainAscii } from "./ascii.js";
+import { limits } from "../limits/limits.ts";
+import { plainAscii } from "./ascii.ts";
 
 export const QUOTE = 0x22;
 export const BACKSLASH = 0x5c;

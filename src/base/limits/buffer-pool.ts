@@ -3,8 +3,8 @@
  * packets, bodies and responses (protocols/transfer-queue.ts), and uncommitted commands. Each kind may use what the
  * others leave, and has a minimum so that it is never starved.
  */
-import { assertInvariant } from "../../../common/errors.js";
-import { limits } from "./limits.js";
+import { assertInvariant } from "../../../common/errors.ts";
+import { limits } from "./limits.ts";
 
 const MIB = 1024 * 1024;
 /** The pool's fraction of a process's memory. The copies and the garbage of its data take as much again, or more. */

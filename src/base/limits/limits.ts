@@ -4,16 +4,16 @@
  * when it loads. For a configurable limit, the value is the setting's default.
  */
 
-import { assertInvariant } from "../errors.js";
-import { connectLimits, deliveryLimits, mqttLimits } from "./connections.js";
-import { httpLimits } from "./http.js";
-import { memoryBounds } from "./memory.js";
-import { accessLimits, consumerLimits, stateLimits } from "./state.js";
+import { assertInvariant } from "../errors.ts";
+import { connectLimits, deliveryLimits, mqttLimits } from "./connections.ts";
+import { httpLimits } from "./http.ts";
+import { memoryBounds } from "./memory.ts";
+import { accessLimits, consumerLimits, stateLimits } from "./state.ts";
 
-export * from "./authentication.js";
-export * from "./disk.js";
-export * from "./fair-quota.js";
-export * from "./memory.js";
+export * from "./authentication.ts";
+export * from "./disk.ts";
+export * from "./fair-quota.ts";
+export * from "./memory.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

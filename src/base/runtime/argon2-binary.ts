@@ -4,7 +4,7 @@
  * the hashing thread needs the binary's path.
  */
 import { createRequire } from "node:module";
-import { asError, FatalError, systemCode } from "../../../common/errors.js";
+import { asError, FatalError, systemCode } from "../../../common/errors.ts";
 
 /** The variable in which a host program names the binary, if the broker's thread cannot resolve packages. */
 export const ARGON2_PATH_VARIABLE = "ARGON2_PREBUILD";

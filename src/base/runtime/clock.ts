@@ -4,7 +4,7 @@
  */
 
 import { uptime } from "node:os";
-import { type Scheduler, systemScheduler } from "../../../common/scheduler.js";
+import { type Scheduler, systemScheduler } from "../../../common/scheduler.ts";
 
 /** Cancels a timer. It does nothing if the timer has already fired. */
 export type Cancel = () => void;

@@ -1,5 +1,5 @@
 import { availableParallelism } from "node:os";
-import { cpuQuota } from "./cgroups.js";
+import { cpuQuota } from "./cgroups.ts";
 
 /**
  * Returns the number of CPU cores that the process can use. It also applies the cgroup CPU quota, which Node

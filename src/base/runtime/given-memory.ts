@@ -6,8 +6,8 @@
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { getEnvironmentData, resourceLimits, setEnvironmentData } from "node:worker_threads";
-import { type MemoryBounds, memoryBounds } from "../limits/memory.js";
-import { memoryLimit, memoryReservations } from "./cgroups.js";
+import { type MemoryBounds, memoryBounds } from "../limits/memory.ts";
+import { memoryLimit, memoryReservations } from "./cgroups.ts";
 
 const MIB = 1024 * 1024;
 /** V8's young generation is three times `--max-semi-space-size`. */

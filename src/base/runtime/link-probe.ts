@@ -7,7 +7,7 @@
  */
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
-import { type Ends, readQueuedBytes } from "./tcp-table.js";
+import { type Ends, readQueuedBytes } from "./tcp-table.ts";
 
 /** This many bytes may be in transit without a check, so that a quiet connection costs nothing. */
 const UNCHECKED_BYTES_MAX = 8 * 1024;

@@ -3,7 +3,7 @@
  * it survives a crash. Otherwise it waits in a bounded buffer, from which the oldest lines are dropped and counted.
  */
 import { constants, fstatSync, openSync, writeSync } from "node:fs";
-import { type Clock, systemClock } from "./clock.js";
+import { type Clock, systemClock } from "./clock.ts";
 
 export const BUFFER_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 20;

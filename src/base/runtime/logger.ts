@@ -2,8 +2,8 @@
  * The logging interface and its pino implementation. The output is JSON lines, pretty-printed on a terminal.
  */
 import { type DestinationStream, pino } from "pino";
-import { escaped } from "../../../common/format.js";
-import type { LogCondition } from "./log-output.js";
+import { escaped } from "../../../common/format.ts";
+import type { LogCondition } from "./log-output.ts";
 
 /**
  * A structured logger. Each method takes the fields and then the message:

@@ -2,7 +2,7 @@
  * Makes a loopback server listen on both 127.0.0.1 and ::1 with the same port, because clients resolve
  * `localhost` to either.
  */
-import type { Logger } from "./logger.js";
+import type { Logger } from "./logger.ts";
 
 /** The part of `net.Server` that is used here. */
 export interface Listening {

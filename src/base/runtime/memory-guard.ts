@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import type { Cancel, Clock } from "./clock.js";
+import type { Cancel, Clock } from "./clock.ts";
 
 const MIB = 1024 * 1024;
 /**

@@ -5,9 +5,9 @@
 
 import { readdir, stat } from "node:fs/promises";
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { TIMER_MS_MAX } from "./clock.js";
-import { Latencies } from "./latencies.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { TIMER_MS_MAX } from "./clock.ts";
+import { Latencies } from "./latencies.ts";
 
 /** A counter whose label values are already set. */
 export interface Count {

@@ -9,7 +9,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP, type LookupFunction } from "node:net";
 import { LRUCache } from "lru-cache";
-import { type Clock, systemClock } from "./clock.js";
+import { type Clock, systemClock } from "./clock.ts";
 
 /**
  * Resolves a host name to its IP addresses, or rejects. It has no timeout. `isUrgent` prioritizes a lookup

@@ -4,11 +4,11 @@
  * long a stall kept requests waiting in their sockets.
  */
 import { createHistogram } from "node:perf_hooks";
-import { takeNotes } from "../../../common/job-notes.js";
-import type { Cancel, Clock } from "./clock.js";
-import type { Logger } from "./logger.js";
-import type { EventLoopDelays, Metrics } from "./metrics.js";
-import type { ThreadMeter, ThreadTimes } from "./thread-times.js";
+import { takeNotes } from "../../../common/job-notes.ts";
+import type { Cancel, Clock } from "./clock.ts";
+import type { Logger } from "./logger.ts";
+import type { EventLoopDelays, Metrics } from "./metrics.ts";
+import type { ThreadMeter, ThreadTimes } from "./thread-times.ts";
 
 const STALL_MS_MIN = 100;
 /**

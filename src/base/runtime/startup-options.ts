@@ -2,7 +2,7 @@
  * Chooses Node flags and allocator settings to suit the available memory and CPU cores. They take effect only
  * at process startup.
  */
-import { type GivenMemory, memoryBounds } from "../limits/limits.js";
+import { type GivenMemory, memoryBounds } from "../limits/limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

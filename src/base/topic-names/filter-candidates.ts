@@ -1,6 +1,6 @@
 /** Narrows a sorted list of all topics down to those that can match a filter, without visiting the rest. */
-import { firstIndex, firstIndexFrom } from "../../../common/search.js";
-import { stemsOf } from "./topic-name.js";
+import { firstIndex, firstIndexFrom } from "../../../common/search.ts";
+import { stemsOf } from "./topic-name.ts";
 
 /**
  * The matches of a filter are looked up in the index if more than `LISTED_FROM` names have its prefix, and at most

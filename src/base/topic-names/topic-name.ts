@@ -2,7 +2,7 @@
  * Validation and matching of topic names and filters (MQTT 3.1.1, 4.7). The limits on length and depth are
  * our own.
  */
-import { limits } from "../limits/limits.js";
+import { limits } from "../limits/limits.ts";
 
 const SLASH = 0x2f;
 const PLUS = 0x2b;

@@ -2,8 +2,8 @@
  * Determines how the topics with reserved names are counted and listed. System topics have their own limit,
  * so that they cannot use up the topics available to devices.
  */
-import { isImportedTopic } from "./imported-topic.js";
-import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX, isPinsTopic } from "./topic-name.js";
+import { isImportedTopic } from "./imported-topic.ts";
+import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX, isPinsTopic } from "./topic-name.ts";
 
 /**
  * A category of topics with its own `--max-topics` limit. "systemTopics" are those under `$clients/` and

@@ -4,8 +4,8 @@
  * where two filters differ, so it has no more branches than filters. A test checks its results against
  * `filterMatches`.
  */
-import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
-import { filterMatches, isWildcard } from "./topic-name.js";
+import { type Held, valuesOf, withoutValue, withValue } from "./small-set.ts";
+import { filterMatches, isWildcard } from "./topic-name.ts";
 
 /**
  * A trie leaf, which holds a single topic filter and its values. For example, if `a/+/c` is the only filter

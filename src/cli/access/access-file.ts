@@ -4,14 +4,14 @@
  */
 
 import yaml from "js-yaml";
-import { parseBytes } from "../../../common/units.js";
-import { LIMIT_NAMES } from "../../base/access/model.js";
-import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../base/limits/limits.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
-import { switchOf } from "../../config/kinds.js";
-import { parseYaml, QUOTES_ADVICE, YAML_DEPTH_MAX, YamlError } from "../../config/yaml.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
+import { parseBytes } from "../../../common/units.ts";
+import { LIMIT_NAMES } from "../../base/access/model.ts";
+import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../base/limits/limits.ts";
+import { givenMemory } from "../../base/runtime/given-memory.ts";
+import { switchOf } from "../../config/kinds.ts";
+import { parseYaml, QUOTES_ADVICE, YAML_DEPTH_MAX, YamlError } from "../../config/yaml.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
 
 const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";

@@ -2,24 +2,24 @@
  * `jangada access`: explains an authorization decision, and exports, applies and imports all access rules.
  */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { NO_REMOVALS, removalsText } from "../../../common/removals.js";
-import { ANONYMOUS, EVERYONE } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
-import { path, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { counted, note, noteWarning, oneLine, print, report } from "../base/output.js";
-import { warnUnlessNfc } from "../base/unicode-form.js";
-import { verbCommand } from "../base/verbs.js";
-import { call, clientOf } from "../remote/api.js";
-import { confirmRemovals } from "../remote/confirmation.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { formatGrant, formatImported, formatSuggestedGrant, importAccess } from "./api.js";
-import { unlessLockedOut } from "./lockout.js";
-import { groupOf, parsePermissions, splitCommaList } from "./names.js";
-import { fileText } from "./read-input.js";
-import { noteClosed, openNodeWarnings, stoppedDelayWarnings, warn } from "./warnings.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { NO_REMOVALS, removalsText } from "../../../common/removals.ts";
+import { ANONYMOUS, EVERYONE } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { path, text, toggle } from "../../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { counted, note, noteWarning, oneLine, print, report } from "../base/output.ts";
+import { warnUnlessNfc } from "../base/unicode-form.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { call, clientOf } from "../remote/api.ts";
+import { confirmRemovals } from "../remote/confirmation.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { formatGrant, formatImported, formatSuggestedGrant, importAccess } from "./api.ts";
+import { unlessLockedOut } from "./lockout.ts";
+import { groupOf, parsePermissions, splitCommaList } from "./names.ts";
+import { fileText } from "./read-input.ts";
+import { noteClosed, openNodeWarnings, stoppedDelayWarnings, warn } from "./warnings.ts";
 
 const options = {
   "client-id": { kind: text("ID"), help: "why: the MQTT client id, for rules with %c" },
@@ -107,12 +107,12 @@ async function why(
 async function exportRules(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
   const parts = { ...(await clientOf(base).access.export({ withHashes: given["with-hashes"] })) };
   // Import lazily, so that other commands start without loading the YAML library.
-  const { formatAccessFile } = await import("./access-file.js");
+  const { formatAccessFile } = await import("./access-file.ts");
   await print(given.json === true ? `${JSON.stringify(parts)}\n` : formatAccessFile(parts));
 }
 
 async function apply(base: URL, [file = ""]: readonly string[], given: AccessOptions): Promise<void> {
-  const { parseAccessFile } = await import("./access-file.js");
+  const { parseAccessFile } = await import("./access-file.ts");
   const { body, warnings, located } = parseAccessFile(
     warnUnlessNfc(file, await fileText(file)),
     file === "-" ? "standard input" : file,

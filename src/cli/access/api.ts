@@ -3,12 +3,12 @@
  * commands use them.
  */
 
-import type { Optional } from "../../../clients/js/src/administration/consumer-types.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { quoted } from "../../../common/format.js";
-import { limits } from "../../base/limits/limits.js";
-import { counted } from "../base/output.js";
-import { call, clientOf, rowsOf } from "../remote/api.js";
+import type { Optional } from "../../../clients/js/src/administration/consumer-types.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { quoted } from "../../../common/format.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { counted } from "../base/output.ts";
+import { call, clientOf, rowsOf } from "../remote/api.ts";
 
 const USER = { name: "string", hasPassword: "boolean", groups: "array", blocked: "boolean" } as const;
 

@@ -1,19 +1,19 @@
 /** `jangada deny`: adds, lists and removes deny rules. */
 
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { report } from "../base/output.js";
-import { verbCommand } from "../base/verbs.js";
-import { clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { formatPermissions } from "./api.js";
-import { parsePermissions, parseRule, RULE_ARGUMENTS } from "./names.js";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { report } from "../base/output.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { clientOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { formatPermissions } from "./api.ts";
+import { parsePermissions, parseRule, RULE_ARGUMENTS } from "./names.ts";
 import {
   denyRuleWarnings,
   openNodeWarnings,
   stoppedDelayWarnings,
   syntaxWarnings,
   warn,
-} from "./warnings.js";
+} from "./warnings.ts";
 
 const options = { json: jsonOption, ...nodeOptions };
 

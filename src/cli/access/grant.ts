@@ -1,15 +1,15 @@
 /** `jangada grant` and `jangada revoke`: add and remove a user's or group's permissions on a topic filter. */
 
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import type { NewGrant } from "../../../clients/js/src/wire.js";
-import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base/command.js";
-import { report } from "../base/output.js";
-import { reportUnchanged } from "../base/repeats.js";
-import { checkCount } from "../base/verbs.js";
-import { clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { formatPermissions } from "./api.js";
-import { parseRule, RULE_ARGUMENTS } from "./names.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type { NewGrant } from "../../../clients/js/src/wire.ts";
+import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base/command.ts";
+import { report } from "../base/output.ts";
+import { reportUnchanged } from "../base/repeats.ts";
+import { checkCount } from "../base/verbs.ts";
+import { clientOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { formatPermissions } from "./api.ts";
+import { parseRule, RULE_ARGUMENTS } from "./names.ts";
 import {
   denyRuleWarnings,
   filterWarnings,
@@ -17,7 +17,7 @@ import {
   remainingGrantWarnings,
   stoppedDelayWarnings,
   warn,
-} from "./warnings.js";
+} from "./warnings.ts";
 
 const options = { json: jsonOption, ...nodeOptions };
 

@@ -1,18 +1,18 @@
 /** `jangada issuer`: the services whose tokens (JWT) the cluster accepts. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { ConfigError, JangadaError } from "../../base/errors.js";
-import { path, printable, toggle } from "../../config/kinds.js";
-import { type CliCommand, flagsOf, type Given, jsonOption } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine, report } from "../base/output.js";
-import { verbCommand } from "../base/verbs.js";
-import { call, clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { unlessLockedOut } from "./lockout.js";
-import { splitCommaList } from "./names.js";
-import { fileBytes } from "./read-input.js";
-import { noteClosed, stoppedDelayWarnings, warn } from "./warnings.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { ConfigError, JangadaError } from "../../base/errors.ts";
+import { path, printable, toggle } from "../../config/kinds.ts";
+import { type CliCommand, flagsOf, type Given, jsonOption } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine, report } from "../base/output.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { call, clientOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { unlessLockedOut } from "./lockout.ts";
+import { splitCommaList } from "./names.ts";
+import { fileBytes } from "./read-input.ts";
+import { noteClosed, stoppedDelayWarnings, warn } from "./warnings.ts";
 
 const settings = {
   audience: {
@@ -120,7 +120,7 @@ replaces its settings, but keeps the restrictions that you omit.`,
  * sent to the node.
  */
 async function keysOf(file: string, algorithms: readonly string[]): Promise<unknown> {
-  const { keysOfFile } = await import("../../services/security/issuers.js");
+  const { keysOfFile } = await import("../../services/security/issuers.ts");
   try {
     return keysOfFile(await fileBytes(file), algorithms);
   } catch (error) {

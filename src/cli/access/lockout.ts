@@ -1,7 +1,7 @@
 /** Asks before a command gives up the cluster's last administrator. */
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { oneLine } from "../base/output.js";
-import { ask, type Consent, hasTerminal } from "../remote/confirmation.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { oneLine } from "../base/output.ts";
+import { ask, type Consent, hasTerminal } from "../remote/confirmation.ts";
 
 /**
  * Sends a change to the access rules. If the node refuses it because it would lock the user out, this asks on

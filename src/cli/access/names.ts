@@ -1,7 +1,7 @@
 /** Parses group names and permissions from command-line arguments. */
-import type { NewGrant } from "../../../clients/js/src/wire.js";
-import { ANONYMOUS, EVERYONE, PERMISSIONS, type Permission, USERS } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
+import type { NewGrant } from "../../../clients/js/src/wire.ts";
+import { ANONYMOUS, EVERYONE, PERMISSIONS, type Permission, USERS } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
 
 export function splitCommaList(text: string): string[] {
   return text.split(",").flatMap((word) => word.trim() || []);

@@ -1,13 +1,13 @@
 /** Reads files and passwords for the access control commands. */
 
-import { formatExactBytes } from "../../../common/units.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { decodeText } from "../../config/encoding.js";
-import { ClientFailure } from "../base/failure.js";
-import { askHidden } from "../base/hidden-input.js";
-import { openInput, readAll } from "../base/input.js";
-import { oneLine } from "../base/output.js";
+import { formatExactBytes } from "../../../common/units.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { decodeText } from "../../config/encoding.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { askHidden } from "../base/hidden-input.ts";
+import { openInput, readAll } from "../base/input.ts";
+import { oneLine } from "../base/output.ts";
 
 /**
  * The maximum size of a key file or piped password that the CLI reads. A node accepts only 64 KiB, but a key

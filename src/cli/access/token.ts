@@ -1,14 +1,14 @@
 /** `jangada token`: revokes tokens (JWT) before they expire, and lists and undoes revocations. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { ConfigError } from "../../base/errors.js";
-import { printable } from "../../config/kinds.js";
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { timeText } from "../base/describe.js";
-import { report } from "../base/output.js";
-import { verbCommand } from "../base/verbs.js";
-import { call, rowsOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { printable } from "../../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { timeText } from "../base/describe.ts";
+import { report } from "../base/output.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { call, rowsOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
 
 // In this command, `--user` names the owner of the tokens, and not the user who runs the command.
 const { user: _account, ...connectionOptions } = nodeOptions;

@@ -1,24 +1,24 @@
 /** `jangada user`: manages users and their passwords, groups and limits. */
 
 import { isDeepStrictEqual } from "node:util";
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { problemOfChange } from "../../base/access/check.js";
-import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
-import { bytes, count, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, oneLine, report } from "../base/output.js";
-import { reportUnchanged } from "../base/repeats.js";
-import { type Verb, verbCommand } from "../base/verbs.js";
-import { call, clientOf } from "../remote/api.js";
-import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { addUser, denyRulesTo, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
-import { unlessLockedOut } from "./lockout.js";
-import { groupOf, splitCommaList, subjectsOf } from "./names.js";
-import { readNewPassword } from "./read-input.js";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { problemOfChange } from "../../base/access/check.ts";
+import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { bytes, count, text, toggle } from "../../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note, oneLine, report } from "../base/output.ts";
+import { reportUnchanged } from "../base/repeats.ts";
+import { type Verb, verbCommand } from "../base/verbs.ts";
+import { call, clientOf } from "../remote/api.ts";
+import { confirmRemovals, countRemovals } from "../remote/confirmation.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { addUser, denyRulesTo, findUser, formatGrant, grantsTo, usersOf } from "./api.ts";
+import { unlessLockedOut } from "./lockout.ts";
+import { groupOf, splitCommaList, subjectsOf } from "./names.ts";
+import { readNewPassword } from "./read-input.ts";
 import {
   groupWithoutGrantsWarnings,
   keptDenyRuleWarnings,
@@ -26,7 +26,7 @@ import {
   openNodeWarnings,
   stoppedDelayWarnings,
   warn,
-} from "./warnings.js";
+} from "./warnings.ts";
 
 const limitKind = count(0, Number.MAX_SAFE_INTEGER);
 const options = {

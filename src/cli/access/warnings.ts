@@ -1,17 +1,17 @@
 /** Warnings about access rule changes that are valid but probably unintended. */
 
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { covers, expand, overlap } from "../../base/access/filters.js";
-import { ADMINS, ANONYMOUS, EVERYONE, USERS } from "../../base/access/model.js";
-import { suggestion } from "../../config/nearest.js";
-import { note, noteWarning } from "../base/output.js";
-import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
-import { call } from "../remote/api.js";
-import { isAuthFailure } from "../remote/credentials.js";
-import { isOpen } from "../remote/node-facts.js";
-import { denyRulesTo, findUser, formatGrant, grantsTo } from "./api.js";
-import { subjectsOf } from "./names.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { covers, expand, overlap } from "../../base/access/filters.ts";
+import { ADMINS, ANONYMOUS, EVERYONE, USERS } from "../../base/access/model.ts";
+import { suggestion } from "../../config/nearest.ts";
+import { note, noteWarning } from "../base/output.ts";
+import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.ts";
+import { call } from "../remote/api.ts";
+import { isAuthFailure } from "../remote/credentials.ts";
+import { isOpen } from "../remote/node-facts.ts";
+import { denyRulesTo, findUser, formatGrant, grantsTo } from "./api.ts";
+import { subjectsOf } from "./names.ts";
 
 type Warnings = AsyncIterable<string> | readonly string[];
 

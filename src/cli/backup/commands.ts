@@ -4,15 +4,15 @@
  */
 import { stat } from "node:fs/promises";
 import { resolve } from "node:path";
-import { asError, isDiskFull, systemCode } from "../../../common/errors.js";
-import { ConfigError } from "../../base/errors.js";
-import { count, path, toggle } from "../../config/kinds.js";
-import { loadLmdb } from "../../store/state/lmdb-binary.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { checkCount } from "../base/verbs.js";
-import { DEFAULT_DIRECTORY, namedDirectory } from "../remote/local-nodes.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
+import { asError, isDiskFull, systemCode } from "../../../common/errors.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { count, path, toggle } from "../../config/kinds.ts";
+import { loadLmdb } from "../../store/state/lmdb-binary.ts";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { checkCount } from "../base/verbs.ts";
+import { DEFAULT_DIRECTORY, namedDirectory } from "../remote/local-nodes.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
 
 const directoryOptions = {
   "data-dir": {
@@ -55,13 +55,13 @@ ${optionsHelp(backupOptions)}`,
     const { keep } = options;
     if (keep !== undefined && ["verify", "-", undefined].includes(positionals[0]))
       throw new ConfigError("flag --keep: needs a directory, as in jangada backup DIR --keep 7");
-    const { save, verify } = await import("./files.js");
+    const { save, verify } = await import("./files.ts");
     if (positionals[0] === "verify") return await done(verify(fileOf("backup verify", positionals.slice(1))));
     const target = fileOf("backup", positionals);
     const base = await selectNode(options);
     const dataDir = (await namedDirectory(options["data-dir"], options.config)) ?? DEFAULT_DIRECTORY;
     if (keep === undefined && !(await isDirectory(target))) return await done(save(base, target, dataDir));
-    const { saveToDirectory } = await import("./directory.js");
+    const { saveToDirectory } = await import("./directory.ts");
     return await done(saveToDirectory(base, target, { keep, dataDir }));
   },
 };
@@ -80,7 +80,7 @@ ${optionsHelp(directoryOptions)}`,
     const { options, positionals } = readArguments(argv, directoryOptions);
     const file = fileOf("restore", positionals);
     loadLmdb();
-    const { runRestore } = await import("./offline.js");
+    const { runRestore } = await import("./offline.ts");
     return await done(runRestore(await rootOf(options), file));
   },
 };
@@ -100,7 +100,7 @@ ${optionsHelp(recoverOptions)}`,
     const { options, positionals } = readArguments(argv, recoverOptions);
     checkCount("recover", [], positionals);
     loadLmdb();
-    const { runRecover } = await import("./offline.js");
+    const { runRecover } = await import("./offline.ts");
     const mode = options["dry-run"] === true ? "show" : options.yes === true ? "confirmed" : "ask";
     return await done(runRecover(await rootOf(options), mode));
   },

@@ -8,15 +8,15 @@
 
 import { mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { unlessMissing } from "../../../common/disk.js";
-import { systemCode } from "../../../common/errors.js";
-import { formatCount } from "../../../common/format.js";
-import { ConfigError } from "../../base/errors.js";
-import { diskSpace } from "../../store/file-system.js";
-import { noteWarning, print } from "../base/output.js";
-import { type BackupOrigin, isIntact, positionOf, readHeader, saveToFile, supersedes } from "./files.js";
-import { type Destination, destinationOf, directoryReserve, doesNotFit, spaceCheck } from "./free-space.js";
-import { estimateAt, reportFailure } from "./reports.js";
+import { unlessMissing } from "../../../common/disk.ts";
+import { systemCode } from "../../../common/errors.ts";
+import { formatCount } from "../../../common/format.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { diskSpace } from "../../store/file-system.ts";
+import { noteWarning, print } from "../base/output.ts";
+import { type BackupOrigin, isIntact, positionOf, readHeader, saveToFile, supersedes } from "./files.ts";
+import { type Destination, destinationOf, directoryReserve, doesNotFit, spaceCheck } from "./free-space.ts";
+import { estimateAt, reportFailure } from "./reports.ts";
 
 const DATED_NAME = /^jangada-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z\.backup$/;
 const PARTIAL_SUFFIX = /\.[\da-f]{8}\.partial$/;

@@ -5,23 +5,23 @@ import { createReadStream, rmSync } from "node:fs";
 import { open as openFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { asError, systemCode } from "../../../common/errors.js";
-import { formatBytes } from "../../../common/format.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
+import { asError, systemCode } from "../../../common/errors.ts";
+import { formatBytes } from "../../../common/format.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
 import {
   BACKUP_MAGIC,
   type BackupHeader,
   BackupReader,
   PAYLOAD_BYTES_MAX,
   type WriteBytes,
-} from "../../services/backup/backup-file.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, noteWarning, print } from "../base/output.js";
-import { open, withRetryAfter } from "../remote/http.js";
-import { destinationOf, doesNotFit, fileReserve, type SpaceCheck, spaceCheck } from "./free-space.js";
-import { confirm, estimateAt, reportFailure } from "./reports.js";
+} from "../../services/backup/backup-file.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note, noteWarning, print } from "../base/output.ts";
+import { open, withRetryAfter } from "../remote/http.ts";
+import { destinationOf, doesNotFit, fileReserve, type SpaceCheck, spaceCheck } from "./free-space.ts";
+import { confirm, estimateAt, reportFailure } from "./reports.ts";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**

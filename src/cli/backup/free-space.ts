@@ -1,11 +1,11 @@
 /** Stops a backup before it fills a disk, or takes the space that a node needs. */
 
 import { stat } from "node:fs/promises";
-import { formatBytes } from "../../../common/format.js";
-import { diskBounds } from "../../base/limits/limits.js";
-import { backupFloor } from "../../services/backup/free-space.js";
-import { type DiskSpace, diskSpace } from "../../store/file-system.js";
-import { ClientFailure } from "../base/failure.js";
+import { formatBytes } from "../../../common/format.ts";
+import { diskBounds } from "../../base/limits/limits.ts";
+import { backupFloor } from "../../services/backup/free-space.ts";
+import { type DiskSpace, diskSpace } from "../../store/file-system.ts";
+import { ClientFailure } from "../base/failure.ts";
 
 /** How far two measurements of one disk's free space may differ, as a fraction of its size. */
 const SAME_DISK_TOLERANCE = 1 / 100;

@@ -1,12 +1,12 @@
 /** Runs `jangada restore` and `jangada recover`, including their prompts and output. */
 import { createInterface } from "node:readline";
-import { BackupReader } from "../../services/backup/backup-file.js";
-import type { Contents } from "../../services/backup/offline-replica.js";
-import { recoverDirectory, type Survivor } from "../../services/backup/recover.js";
-import { restoreInto } from "../../services/backup/restore.js";
-import { ClientFailure } from "../base/failure.js";
-import { deferOutputErrors, print } from "../base/output.js";
-import { describeBackup, readBackupInput } from "./files.js";
+import { BackupReader } from "../../services/backup/backup-file.ts";
+import type { Contents } from "../../services/backup/offline-replica.ts";
+import { recoverDirectory, type Survivor } from "../../services/backup/recover.ts";
+import { restoreInto } from "../../services/backup/restore.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { deferOutputErrors, print } from "../base/output.ts";
+import { describeBackup, readBackupInput } from "./files.ts";
 
 function contentsLine({ topics, sessions, eventId }: Contents): string {
   return `topics: ${topics}, sessions: ${sessions}, last event id: ${eventId}`;

@@ -1,12 +1,12 @@
 /** The requests that surround a backup: asking for its size, and telling the cluster how it ended. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { asError, systemCode } from "../../../common/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { BACKUP_CAUSE_LENGTH_MAX } from "../../services/backup/backup-file.js";
-import { noteWarning } from "../base/output.js";
-import { call } from "../remote/api.js";
-import { requestOnce, SILENCE_MS_MAX, withRetryAfter } from "../remote/http.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { asError, systemCode } from "../../../common/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { BACKUP_CAUSE_LENGTH_MAX } from "../../services/backup/backup-file.ts";
+import { noteWarning } from "../base/output.ts";
+import { call } from "../remote/api.ts";
+import { requestOnce, SILENCE_MS_MAX, withRetryAfter } from "../remote/http.ts";
 
 /** Resolves with `null` if the node runs a release before 2.0, which gives no estimate. */
 export async function estimateAt(base: URL): Promise<Wire.BackupEstimate | null> {

@@ -1,10 +1,10 @@
 /** Defines the interface of a CLI command, and parses command-line flags. */
 
-import { ConfigError } from "../../base/errors.js";
-import { inColumns } from "../../config/columns.js";
-import { type FlagHints, type FlagShape, parseFlags } from "../../config/flags.js";
-import { checkValue, type SettingKind, toggle, warningOf } from "../../config/kinds.js";
-import { note, noteWarning } from "./output.js";
+import { ConfigError } from "../../base/errors.ts";
+import { inColumns } from "../../config/columns.ts";
+import { type FlagHints, type FlagShape, parseFlags } from "../../config/flags.ts";
+import { checkValue, type SettingKind, toggle, warningOf } from "../../config/kinds.ts";
+import { note, noteWarning } from "./output.ts";
 
 export interface CliCommand {
   readonly name: string;

@@ -1,7 +1,7 @@
 /** Formats a node's JSON response for display in a terminal. */
 
-import { formatDurationMs, formatExactBytes } from "../../../common/units.js";
-import { oneLine } from "./output.js";
+import { formatDurationMs, formatExactBytes } from "../../../common/units.ts";
+import { oneLine } from "./output.ts";
 
 /** The names of the fields that contain timestamps, in milliseconds since the Unix epoch. */
 const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at", "diedAt", "nextAttemptAt"]);

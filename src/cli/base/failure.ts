@@ -1,7 +1,7 @@
 /**
  * The error that makes a client command exit with code 1, after printing one line with a stable error code.
  */
-import { type ErrorCode, JangadaError } from "../../../clients/js/src/base/errors.js";
+import { type ErrorCode, JangadaError } from "../../../clients/js/src/base/errors.ts";
 
 /**
  * Error codes after which it is unknown whether the request took effect. `http_502` and `http_504` come from

@@ -2,8 +2,8 @@
 import { openSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { stripVTControlCharacters } from "node:util";
-import { ConfigError } from "../../base/errors.js";
-import { oneLine } from "./output.js";
+import { ConfigError } from "../../base/errors.ts";
+import { oneLine } from "./output.ts";
 
 const CTRL_C = "\u0003";
 const CTRL_D = "\u0004";

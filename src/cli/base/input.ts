@@ -1,7 +1,7 @@
 /** Reads standard input or a file for `jangada pub`: as one payload, or as batches of lines. */
 import { createReadStream, fstatSync, openSync } from "node:fs";
-import { asError } from "../../../common/errors.js";
-import { ClientFailure } from "./failure.js";
+import { asError } from "../../../common/errors.ts";
+import { ClientFailure } from "./failure.ts";
 
 /** An open file or standard input from which payloads are read. */
 export interface Input {

@@ -4,9 +4,9 @@
  */
 import { statSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { parseBytes } from "../../../common/units.js";
-import { MEMORY_BYTES_MIN } from "../../base/limits/limits.js";
-import { readUpTo, withHome } from "../../config/paths.js";
+import { parseBytes } from "../../../common/units.ts";
+import { MEMORY_BYTES_MIN } from "../../base/limits/limits.ts";
+import { readUpTo, withHome } from "../../config/paths.ts";
 
 /** Returns the setting in bytes from the flags, the environment or the file, or `null` if it is not valid. */
 export async function memorySetting(args: string[], env: NodeJS.ProcessEnv): Promise<number | null> {
@@ -22,6 +22,6 @@ async function memoryInFile(given: string): Promise<unknown> {
   const path = withHome(given);
   // A pipe or an inherited descriptor can be read only once.
   if (/^\/dev\/(?:stdin|fd\/)/.test(path) || !statSync(path).isFile()) return undefined;
-  const { SETTINGS_FILE_BYTES_MAX, settingsIn } = await import("../../config/settings-file.js");
+  const { SETTINGS_FILE_BYTES_MAX, settingsIn } = await import("../../config/settings-file.ts");
   return new Map(settingsIn(readUpTo(path, SETTINGS_FILE_BYTES_MAX), path)).get("memory");
 }

@@ -4,9 +4,9 @@
  */
 
 import { once } from "node:events";
-import type { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { escaped, formatCount } from "../../../common/format.js";
-import { ClientFailure } from "./failure.js";
+import type { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { escaped, formatCount } from "../../../common/format.ts";
+import { ClientFailure } from "./failure.ts";
 
 /**
  * How long the CLI waits before exiting for another program, such as a pager, to read the remaining output.

@@ -1,6 +1,6 @@
 /** A progress line on standard error, overwritten in place and shown only on a terminal. */
-import { formatNumber, formatSpan } from "../../../common/format.js";
-import { print } from "./output.js";
+import { formatNumber, formatSpan } from "../../../common/format.ts";
+import { print } from "./output.ts";
 
 const BAR_WIDTH = 20;
 const SHOWN_EVERY_MS = 100;

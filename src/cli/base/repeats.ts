@@ -2,9 +2,9 @@
  * Makes it safe to repeat a command that removes something. A node responds with 404 if the thing does not
  * exist. The command has then reached its goal, so it succeeds, and says that it has changed nothing.
  */
-import { type ErrorCode, hasCode } from "../../../clients/js/src/base/errors.js";
-import { quoted } from "../../../common/format.js";
-import { note, oneLine, report } from "./output.js";
+import { type ErrorCode, hasCode } from "../../../clients/js/src/base/errors.ts";
+import { quoted } from "../../../common/format.ts";
+import { note, oneLine, report } from "./output.ts";
 
 interface Output {
   readonly json?: boolean;

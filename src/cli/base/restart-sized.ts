@@ -3,10 +3,10 @@
  * installed command cannot pass options to Node.js itself.
  */
 import { readdirSync, readlinkSync } from "node:fs";
-import { usableCores } from "../../base/runtime/cores.js";
-import { chooseMemory, givenMemory } from "../../base/runtime/given-memory.js";
-import { tuneStartupOptions } from "../../base/runtime/startup-options.js";
-import { memorySetting } from "./memory-setting.js";
+import { usableCores } from "../../base/runtime/cores.ts";
+import { chooseMemory, givenMemory } from "../../base/runtime/given-memory.ts";
+import { tuneStartupOptions } from "../../base/runtime/startup-options.ts";
+import { memorySetting } from "./memory-setting.ts";
 
 /**
  * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all

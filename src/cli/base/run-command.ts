@@ -1,9 +1,9 @@
 /** Runs one command or prints its help, and turns errors into a one-line message and an exit code. */
 
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { ConfigError, FatalError } from "../../base/errors.js";
-import type { CliCommand } from "./command.js";
-import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { ConfigError, FatalError } from "../../base/errors.ts";
+import type { CliCommand } from "./command.ts";
+import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.ts";
 
 /** Runs `task`, and exits with its code once the output is written. */
 export async function runAndExit(task: () => Promise<number>): Promise<never> {

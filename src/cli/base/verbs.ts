@@ -3,11 +3,11 @@
  * its arguments and flags.
  */
 
-import { ConfigError } from "../../base/errors.js";
-import type { FlagHints } from "../../config/flags.js";
-import { suggestion } from "../../config/nearest.js";
-import { type CliCommand, type Given, type Options, optionsHelp, readArguments } from "./command.js";
-import { rethrowUnlessGone } from "./repeats.js";
+import { ConfigError } from "../../base/errors.ts";
+import type { FlagHints } from "../../config/flags.ts";
+import { suggestion } from "../../config/nearest.ts";
+import { type CliCommand, type Given, type Options, optionsHelp, readArguments } from "./command.ts";
+import { rethrowUnlessGone } from "./repeats.ts";
 
 /**
  * A CLI subcommand, such as `add` in `jangada user add`. `Target` is the type of what it acts on: a node's

@@ -6,16 +6,16 @@
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import type { CliCommand, Given } from "../base/command.js";
-import { note, oneLine, print } from "../base/output.js";
-import { reportUnchanged } from "../base/repeats.js";
-import { verbCommand } from "../base/verbs.js";
+import type { CliCommand, Given } from "../base/command.ts";
+import { note, oneLine, print } from "../base/output.ts";
+import { reportUnchanged } from "../base/repeats.ts";
+import { verbCommand } from "../base/verbs.ts";
 // Work around a Node.js loading problem. If `X509Certificate.toLegacyObject` runs before `node:tls` is
 // imported, `node:tls` lacks `createSecureContext` for the rest of the process.
 import "node:tls";
-import { quoted } from "../../../common/format.js";
-import { ConfigError } from "../../base/errors.js";
-import { count, path, printable, text, toggle } from "../../config/kinds.js";
+import { quoted } from "../../../common/format.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { count, path, printable, text, toggle } from "../../config/kinds.ts";
 import {
   certsFailure,
   keepReplaced,
@@ -25,10 +25,10 @@ import {
   refuseExisting,
   stemOf,
   writePair,
-} from "./folder.js";
-import type { Holder } from "./issue.js";
-import { clientGroups, namesIn, serverNames } from "./names.js";
-import { checkSelection, listRevoked, NODE_FLAGS, restore, revoke, revokeOptions } from "./revoke.js";
+} from "./folder.ts";
+import type { Holder } from "./issue.ts";
+import { clientGroups, namesIn, serverNames } from "./names.ts";
+import { checkSelection, listRevoked, NODE_FLAGS, restore, revoke, revokeOptions } from "./revoke.ts";
 
 const DAY_MS = 86_400_000;
 const DEFAULTS = { dir: "certs", names: "localhost,127.0.0.1,::1", days: 365 } as const;
@@ -117,7 +117,7 @@ async function init(directory: string, _args: readonly string[], given: CertsOpt
     return reportUnchanged({}, `${ca}.pem and ${server}.pem exist, for ${names.join(", ")}`);
   refuseExisting(ca, "jangada certs renew [--names A,B] keeps this CA, and another --dir starts a new one");
   refuseExisting(server, "choose another --dir");
-  const { issueAuthority } = await import("./issue.js");
+  const { issueAuthority } = await import("./issue.ts");
   const key = newKey(given.rsa ?? false);
   writePair(ca, await issueAuthority(key), key);
   await say(`${ca}.pem: give it to every client; keep ${ca}.key secret, the nodes do not need it`);
@@ -195,7 +195,7 @@ async function write(
   const stem = stemOf(directory, "user" in holder ? holder.user : undefined);
   const existingKey = readKey(stem);
   const key = existingKey ?? newKey(authority.key.asymmetricKeyType === "rsa");
-  const { issue } = await import("./issue.js");
+  const { issue } = await import("./issue.ts");
   const pem = await issue(authority, holder, key, days);
   writePair(stem, pem, existingKey === undefined ? key : undefined);
   const names = "user" in holder ? [holder.user, ...holder.groups.map((group) => `@${group}`)] : holder.names;

@@ -1,11 +1,11 @@
 /** Reads certificate revocation lists (CRL, RFC 5280, 5.1) from a file, as PEM or DER. */
 import { X509Certificate } from "node:crypto";
-import type { CertificateId } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
-import { decodeLeniently } from "../../config/encoding.js";
-import { readUpTo } from "../../config/paths.js";
-import { nameOf, serialOf } from "../../services/security/certificate-ids.js";
-import { DerError, type DerValue, fieldsOf, oidOf, TAGS, valuesIn } from "../../services/security/der.js";
+import type { CertificateId } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeLeniently } from "../../config/encoding.ts";
+import { readUpTo } from "../../config/paths.ts";
+import { nameOf, serialOf } from "../../services/security/certificate-ids.ts";
+import { DerError, type DerValue, fieldsOf, oidOf, TAGS, valuesIn } from "../../services/security/der.ts";
 
 /** A CRL of this size has more entries than a cluster can store. */
 const FILE_BYTES_MAX = 64 * 1024 * 1024;

@@ -5,14 +5,14 @@
 import { createPrivateKey, type KeyObject, randomUUID, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { asError } from "../../../common/errors.js";
-import { decodeLeniently } from "../../config/encoding.js";
-import { readUpTo } from "../../config/paths.js";
-import { readCertificateId } from "../../services/security/certificate-ids.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import type { Authority } from "./issue.js";
-import { checkUser, fileNameOf } from "./names.js";
+import { asError } from "../../../common/errors.ts";
+import { decodeLeniently } from "../../config/encoding.ts";
+import { readUpTo } from "../../config/paths.ts";
+import { readCertificateId } from "../../services/security/certificate-ids.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
+import type { Authority } from "./issue.ts";
+import { checkUser, fileNameOf } from "./names.ts";
 
 const FILE_BYTES_MAX = 1024 * 1024;
 

@@ -5,11 +5,11 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
-import { isGroupName, isUserName } from "../../base/access/check.js";
-import { BUILT_IN_GROUPS } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
-import { groupOf, splitCommaList } from "../access/names.js";
-import { oneLine } from "../base/output.js";
+import { isGroupName, isUserName } from "../../base/access/check.ts";
+import { BUILT_IN_GROUPS } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { groupOf, splitCommaList } from "../access/names.ts";
+import { oneLine } from "../base/output.ts";
 
 /** The maximum number of characters in a certificate's CN or O attribute (RFC 5280, A.1). */
 const FIELD_LENGTH_MAX = 64;

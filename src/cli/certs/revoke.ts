@@ -1,21 +1,21 @@
 /** `jangada certs revoke`, `revoked` and `restore`, which manage the cluster's list of revoked certificates. */
 import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { quoted } from "../../../common/format.js";
-import { ConfigError, JangadaError } from "../../base/errors.js";
-import { path, printable } from "../../config/kinds.js";
-import { isRoot } from "../../services/security/authorities.js";
-import { certificatesIn, readTlsFile } from "../../services/security/certificate-files.js";
-import { parseSerial, readCertificateId } from "../../services/security/certificate-ids.js";
-import { type Given, jsonOption } from "../base/command.js";
-import { timeText } from "../base/describe.js";
-import { counted, note, oneLine, report } from "../base/output.js";
-import { call, rowsOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { readCrlFile } from "./crl.js";
-import { certsFailure, readCertificate, readReplaced, retire, stemOf } from "./folder.js";
-import { asHex, type NamedCertificate, REVOKED_CERTIFICATES, sendRevocations } from "./send-revocations.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { quoted } from "../../../common/format.ts";
+import { ConfigError, JangadaError } from "../../base/errors.ts";
+import { path, printable } from "../../config/kinds.ts";
+import { isRoot } from "../../services/security/authorities.ts";
+import { certificatesIn, readTlsFile } from "../../services/security/certificate-files.ts";
+import { parseSerial, readCertificateId } from "../../services/security/certificate-ids.ts";
+import { type Given, jsonOption } from "../base/command.ts";
+import { timeText } from "../base/describe.ts";
+import { counted, note, oneLine, report } from "../base/output.ts";
+import { call, rowsOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { readCrlFile } from "./crl.ts";
+import { certsFailure, readCertificate, readReplaced, retire, stemOf } from "./folder.ts";
+import { asHex, type NamedCertificate, REVOKED_CERTIFICATES, sendRevocations } from "./send-revocations.ts";
 
 export const revokeOptions = {
   serial: {

@@ -1,7 +1,7 @@
 /** Sends certificate revocations to a node, in requests of a size that it accepts. */
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { call } from "../remote/api.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { call } from "../remote/api.ts";
 
 export const REVOKED_CERTIFICATES = "access/revoked-certificates";
 

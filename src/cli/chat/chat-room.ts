@@ -12,12 +12,12 @@ import {
   hereTopic,
   parseChatMessage,
   saidTopic,
-} from "../../../clients/chat/protocol.js";
-import { ClientFailure } from "../base/failure.js";
-import { credentialsFor, isAuthFailure, mqttAuthFailure } from "../remote/credentials.js";
-import { clientTls } from "../tls/client-tls.js";
-import { endpointOf } from "../tls/endpoint.js";
-import { tlsCause } from "../tls/tls-failure.js";
+} from "../../../clients/chat/protocol.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { credentialsFor, isAuthFailure, mqttAuthFailure } from "../remote/credentials.ts";
+import { clientTls } from "../tls/client-tls.ts";
+import { endpointOf } from "../tls/endpoint.ts";
+import { tlsCause } from "../tls/tls-failure.ts";
 
 export interface RoomEvents {
   readonly said: (said: ChatMessage) => void;

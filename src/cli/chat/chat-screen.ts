@@ -1,7 +1,7 @@
 /** The chat's input and output. On a terminal, output appears above the line that the user is typing. */
 import { clearScreenDown, createInterface, cursorTo, type Interface, moveCursor } from "node:readline";
-import { escaped } from "../../../common/format.js";
-import { note, oneLine } from "../base/output.js";
+import { escaped } from "../../../common/format.ts";
+import { note, oneLine } from "../base/output.ts";
 
 export class ChatScreen {
   /** Whether the user types on the terminal that shows the output. */

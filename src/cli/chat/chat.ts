@@ -9,23 +9,23 @@ import {
   People,
   parseChatMessage,
   saidTopic,
-} from "../../../clients/chat/protocol.js";
-import type { Query } from "../../../clients/js/src/requests/address.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
-import { ConfigError } from "../../base/errors.js";
-import { systemRandom } from "../../base/runtime/random.js";
-import { text } from "../../config/kinds.js";
-import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import { call } from "../remote/api.js";
-import { actAs, isAuthFailure, withRemedy } from "../remote/credentials.js";
-import { topicPath, urlOption } from "../remote/http.js";
-import { nodeOptions, resolveNodeTarget } from "../remote/select-node.js";
-import { chooseTls } from "../tls/client-tls.js";
-import type { ChatRoom, RoomOptions } from "./chat-room.js";
-import { ChatScreen } from "./chat-screen.js";
+} from "../../../clients/chat/protocol.ts";
+import type { Query } from "../../../clients/js/src/requests/address.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { systemRandom } from "../../base/runtime/random.ts";
+import { text } from "../../config/kinds.ts";
+import { type CliCommand, optionsHelp, readArguments } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
+import { call } from "../remote/api.ts";
+import { actAs, isAuthFailure, withRemedy } from "../remote/credentials.ts";
+import { topicPath, urlOption } from "../remote/http.ts";
+import { nodeOptions, resolveNodeTarget } from "../remote/select-node.ts";
+import { chooseTls } from "../tls/client-tls.ts";
+import type { ChatRoom, RoomOptions } from "./chat-room.ts";
+import { ChatScreen } from "./chat-screen.ts";
 
 const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
 const options = {
@@ -173,7 +173,7 @@ class ChatTerminal {
    */
   async run(options: RoomOptions, history: URL): Promise<void> {
     // Import lazily, so that other commands start without loading the MQTT library.
-    const { ChatRoom } = await import("./chat-room.js");
+    const { ChatRoom } = await import("./chat-room.ts");
     const meanwhile: ChatMessage[] = [];
     let hear = (said: ChatMessage): void => void meanwhile.push(said);
     const listed = new Promise<boolean>((resolve) => {

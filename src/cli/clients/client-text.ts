@@ -1,11 +1,11 @@
 /** Formats the client list and the client report for a terminal. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { formatMessageCount, formatSpan } from "../../../common/format.js";
-import { isNoticedLater, outageText } from "../../../common/outage.js";
-import { timeText } from "../base/describe.js";
-import { counted } from "../base/output.js";
-import { lagText } from "../top/overview-text.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { formatMessageCount, formatSpan } from "../../../common/format.ts";
+import { isNoticedLater, outageText } from "../../../common/outage.ts";
+import { timeText } from "../base/describe.ts";
+import { counted } from "../base/output.ts";
+import { lagText } from "../top/overview-text.ts";
 
 type Report = Wire.ClientReport;
 type ClientEvent = Report["events"][number];

@@ -1,15 +1,15 @@
 /** `jangada clients`: lists the clients of the whole cluster, and shows the report on one. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { count, oneOf, printable } from "../../config/kinds.js";
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { noteWarning, report } from "../base/output.js";
-import { verbCommand } from "../base/verbs.js";
-import { call } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { reportLines, rowCells, STATE_NAMES } from "./client-text.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { count, oneOf, printable } from "../../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { noteWarning, report } from "../base/output.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { call } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { reportLines, rowCells, STATE_NAMES } from "./client-text.ts";
 
 const EVENTS_SHOWN = 30;
 

@@ -7,18 +7,18 @@
  */
 
 import { parseArgs } from "node:util";
-import { rowsIn } from "../../../clients/js/src/requests/managing.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { escaped } from "../../../common/format.js";
-import { BUILT_IN_GROUPS } from "../../base/access/model.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { suggestion } from "../../config/nearest.js";
-import type { CliCommand } from "../base/command.js";
-import { print } from "../base/output.js";
-import { call } from "../remote/api.js";
-import { type NodeOptions, selectNode } from "../remote/select-node.js";
-import { escapedForBash, splitLine, type TypedLine } from "./shell-words.js";
+import { rowsIn } from "../../../clients/js/src/requests/managing.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { escaped } from "../../../common/format.ts";
+import { BUILT_IN_GROUPS } from "../../base/access/model.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { suggestion } from "../../config/nearest.ts";
+import type { CliCommand } from "../base/command.ts";
+import { print } from "../base/output.ts";
+import { call } from "../remote/api.ts";
+import { type NodeOptions, selectNode } from "../remote/select-node.ts";
+import { escapedForBash, splitLine, type TypedLine } from "./shell-words.ts";
 
 /** The exit code that asks the shell to complete file names. */
 const FILES = 3;

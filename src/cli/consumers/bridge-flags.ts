@@ -4,15 +4,15 @@
  */
 
 import * as z from "zod";
-import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.js";
-import { ConfigError } from "../../base/errors.js";
-import { decodeText } from "../../config/encoding.js";
-import { oneOf, path, printable, type SettingKind, seconds, text, toggle } from "../../config/kinds.js";
-import type { TlsFile } from "../../services/security/certificate-files.js";
-import { type Given, repeatable } from "../base/command.js";
+import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeText } from "../../config/encoding.ts";
+import { oneOf, path, printable, type SettingKind, seconds, text, toggle } from "../../config/kinds.ts";
+import type { TlsFile } from "../../services/security/certificate-files.ts";
+import { type Given, repeatable } from "../base/command.ts";
 
 /** Imports the readers of certificates on demand, because loading TLS would slow the start of every client command. */
-const certificateFiles = () => import("../../services/security/certificate-files.js");
+const certificateFiles = () => import("../../services/security/certificate-files.ts");
 
 export function isBridgeAddress(address: string | undefined): boolean {
   return address !== undefined && /^\s*(?!https?:)[a-z][a-z\d+.-]*:\/\//i.test(address);

@@ -5,9 +5,9 @@
 
 import { X509Certificate } from "node:crypto";
 import { setTimeout as wait } from "node:timers/promises";
-import type { Consumer } from "../../../clients/js/src/administration/consumer-types.js";
-import { note, noteWarning, oneLine, print } from "../base/output.js";
-import { clientOf } from "../remote/api.js";
+import type { Consumer } from "../../../clients/js/src/administration/consumer-types.ts";
+import { note, noteWarning, oneLine, print } from "../base/output.ts";
+import { clientOf } from "../remote/api.ts";
 
 /**
  * How long the CLI waits for a new or changed MQTT bridge to connect before it prints the bridge's status. A

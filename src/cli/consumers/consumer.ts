@@ -3,30 +3,30 @@
  * brokers.
  */
 
-import type { Consumer } from "../../../clients/js/src/administration/consumer-types.js";
-import { CONSUMER } from "../../../clients/js/src/administration/consumers.js";
-import { shaped } from "../../../clients/js/src/base/shape.js";
-import { consumerPath } from "../../../clients/js/src/jobs/pulling.js";
-import { json } from "../../../clients/js/src/requests/managing.js";
-import { ConfigError } from "../../base/errors.js";
-import { textOf } from "../../base/runtime/http-request.js";
-import type { FlagHints } from "../../config/flags.js";
-import { oneOf, text, time, toggle } from "../../config/kinds.js";
-import { type CliCommand, flagsOf, type Given, jsonOption, repeatable } from "../base/command.js";
-import { formatFields } from "../base/describe.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, print, report } from "../base/output.js";
-import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
-import { type Verb, verbCommand } from "../base/verbs.js";
-import { call, clientOf, rowsOf } from "../remote/api.js";
-import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
-import { jsonOf, open, withRetryAfter } from "../remote/http.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { BRIDGE_FLAG_FIELDS, isBridgeAddress } from "./bridge-flags.js";
-import { awaitLink, bridgeColumns, hasBridgeLink, noteLink, shownBridge } from "./bridge-state.js";
-import { headerSettings, headersOf } from "./headers.js";
-import { discard, listJobs, redrive, showJob } from "./jobs.js";
-import { consumerBodyOf, settings } from "./settings.js";
+import type { Consumer } from "../../../clients/js/src/administration/consumer-types.ts";
+import { CONSUMER } from "../../../clients/js/src/administration/consumers.ts";
+import { shaped } from "../../../clients/js/src/base/shape.ts";
+import { consumerPath } from "../../../clients/js/src/jobs/pulling.ts";
+import { json } from "../../../clients/js/src/requests/managing.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { textOf } from "../../base/runtime/http-request.ts";
+import type { FlagHints } from "../../config/flags.ts";
+import { oneOf, text, time, toggle } from "../../config/kinds.ts";
+import { type CliCommand, flagsOf, type Given, jsonOption, repeatable } from "../base/command.ts";
+import { formatFields } from "../base/describe.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note, print, report } from "../base/output.ts";
+import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.ts";
+import { type Verb, verbCommand } from "../base/verbs.ts";
+import { call, clientOf, rowsOf } from "../remote/api.ts";
+import { confirmRemovals, countRemovals } from "../remote/confirmation.ts";
+import { jsonOf, open, withRetryAfter } from "../remote/http.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { BRIDGE_FLAG_FIELDS, isBridgeAddress } from "./bridge-flags.ts";
+import { awaitLink, bridgeColumns, hasBridgeLink, noteLink, shownBridge } from "./bridge-state.ts";
+import { headerSettings, headersOf } from "./headers.ts";
+import { discard, listJobs, redrive, showJob } from "./jobs.ts";
+import { consumerBodyOf, settings } from "./settings.ts";
 
 /** Maps each name that `--unset` accepts to the consumer field that it clears. */
 const REMOVABLE = {

@@ -1,15 +1,15 @@
 /** `jangada delayed`: lists and cancels delayed messages and schedules. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { formatExactBytes } from "../../../common/units.js";
-import { ConfigError } from "../../base/errors.js";
-import { printable, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, jsonOption } from "../base/command.js";
-import { timeText } from "../base/describe.js";
-import { counted, report } from "../base/output.js";
-import { verbCommand } from "../base/verbs.js";
-import { call, rowsOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { formatExactBytes } from "../../../common/units.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { printable, toggle } from "../../config/kinds.ts";
+import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
+import { timeText } from "../base/describe.ts";
+import { counted, report } from "../base/output.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { call, rowsOf } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
 
 /**
  * How long `jangada delayed clear` waits for the node's response. The node cancels delayed messages a

@@ -2,10 +2,10 @@
  * Parses the flags for a webhook's HTTP headers. Error messages never quote a header line, because it may
  * contain a secret.
  */
-import { ConfigError } from "../../base/errors.js";
-import { decodeText } from "../../config/encoding.js";
-import { path, text } from "../../config/kinds.js";
-import { type Given, repeatable } from "../base/command.js";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeText } from "../../config/encoding.ts";
+import { path, text } from "../../config/kinds.ts";
+import { type Given, repeatable } from "../base/command.ts";
 
 export const headerSettings = {
   header: repeatable(

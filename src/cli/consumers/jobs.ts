@@ -1,18 +1,18 @@
 /** The subcommands of `jangada consumer` and `jangada share` that list, show, redrive and discard failed jobs. */
 
-import { consumerRoute } from "../../../clients/js/src/administration/consumers.js";
-import { JOB, type RouteOf } from "../../../clients/js/src/administration/failed-jobs.js";
-import { hasCode, JangadaError } from "../../../clients/js/src/base/errors.js";
-import type { Shape } from "../../../clients/js/src/base/shape.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { quoted } from "../../../common/format.js";
-import { ConfigError } from "../../base/errors.js";
-import { formatFields, timeText } from "../base/describe.js";
-import { ClientFailure } from "../base/failure.js";
-import { counted, note, report } from "../base/output.js";
-import { reportUnchanged } from "../base/repeats.js";
-import type { Verb } from "../base/verbs.js";
-import { call, rowsOf } from "../remote/api.js";
+import { consumerRoute } from "../../../clients/js/src/administration/consumers.ts";
+import { JOB, type RouteOf } from "../../../clients/js/src/administration/failed-jobs.ts";
+import { hasCode, JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type { Shape } from "../../../clients/js/src/base/shape.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { quoted } from "../../../common/format.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { formatFields, timeText } from "../base/describe.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { counted, note, report } from "../base/output.ts";
+import { reportUnchanged } from "../base/repeats.ts";
+import type { Verb } from "../base/verbs.ts";
+import { call, rowsOf } from "../remote/api.ts";
 
 /**
  * Request options with a long timeout, because the node may scan a million dead letters, to find one by

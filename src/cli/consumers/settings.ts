@@ -1,13 +1,13 @@
 /** Defines the flags for a consumer's settings, and converts them to a request body. */
 
 import * as z from "zod";
-import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.js";
-import { PRESET_NAMES } from "../../../common/notification-presets.js";
-import { limits } from "../../base/limits/limits.js";
-import { count, oneOf, printable, type SettingKind, seconds, times, toggle } from "../../config/kinds.js";
-import { type Given, repeatable } from "../base/command.js";
-import { bridgeBodyOf, bridgeSettings, isBridgeAddress } from "./bridge-flags.js";
-import { headerSettings, headersOf } from "./headers.js";
+import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.ts";
+import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { count, oneOf, printable, type SettingKind, seconds, times, toggle } from "../../config/kinds.ts";
+import { type Given, repeatable } from "../base/command.ts";
+import { bridgeBodyOf, bridgeSettings, isBridgeAddress } from "./bridge-flags.ts";
+import { headerSettings, headersOf } from "./headers.ts";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 

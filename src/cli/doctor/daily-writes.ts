@@ -1,7 +1,7 @@
 /** Estimates from a node's metrics how much it writes to its disk in a day, which matters on an SD card. */
 
-import { type MetricsSample, sumOf } from "../../../clients/metrics-sample.js";
-import { type Finding, good } from "./examinations.js";
+import { type MetricsSample, sumOf } from "../../../clients/metrics-sample.ts";
+import { type Finding, good } from "./examinations.ts";
 
 const DAY_SECONDS = 86_400;
 /** Before this uptime, the startup's own writes would dominate the estimate. */

@@ -5,13 +5,13 @@
 
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { asError, systemCode } from "../../../common/errors.js";
-import { DAMAGE_ADVICE, damageText } from "../../services/overview/health/damage.js";
-import { loadLmdb } from "../../store/state/lmdb-binary.js";
-import { runningNode } from "../remote/local-nodes.js";
-import { damageOf } from "../remote/node-facts.js";
-import { bad, type Finding, good, warning } from "./examinations.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { asError, systemCode } from "../../../common/errors.ts";
+import { DAMAGE_ADVICE, damageText } from "../../services/overview/health/damage.ts";
+import { loadLmdb } from "../../store/state/lmdb-binary.ts";
+import { runningNode } from "../remote/local-nodes.ts";
+import { damageOf } from "../remote/node-facts.ts";
+import { bad, type Finding, good, warning } from "./examinations.ts";
 
 const POLL_MS = 250;
 
@@ -44,7 +44,7 @@ export async function* examineDirectory(
   let isEmpty = true;
   try {
     loadLmdb();
-    const { checkDirectory } = await import("../../services/backup/check-directory.js");
+    const { checkDirectory } = await import("../../services/backup/check-directory.ts");
     for await (const { part, faults } of checkDirectory(root)) {
       isEmpty = false;
       if (faults.length === 0) yield good(`no damage in ${part}`);

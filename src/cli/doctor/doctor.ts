@@ -3,27 +3,27 @@
  * of a running node.
  */
 
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import { isSameOrReplacementId } from "../../../cluster/base/replacement-ids.js";
-import { ConfigError } from "../../base/errors.js";
-import type { ServeConfig } from "../../config/config.js";
-import { parseFlags } from "../../config/flags.js";
-import { localAddress, plainHost } from "../../config/hosts.js";
-import { toggle } from "../../config/kinds.js";
-import { joinPeer } from "../../config/peer-address.js";
-import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
-import { oneLine, print } from "../base/output.js";
-import { actAs, isAuthFailure } from "../remote/credentials.js";
-import { nodeUrl, urlOption } from "../remote/http.js";
-import { runningNode } from "../remote/local-nodes.js";
-import { clusterOf } from "../remote/node-facts.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { nodeConfig, settingOptions } from "../serve/serve.js";
-import { caFile, tlsOptions } from "../tls/client-tls.js";
-import { endpointOf } from "../tls/endpoint.js";
-import { examineDirectory, examineFilesAt } from "./data-examination.js";
-import { EXAMINATIONS, type Finding } from "./examinations.js";
-import { examineNode } from "./node-examination.js";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import { isSameOrReplacementId } from "../../../cluster/base/replacement-ids.ts";
+import { ConfigError } from "../../base/errors.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { parseFlags } from "../../config/flags.ts";
+import { localAddress, plainHost } from "../../config/hosts.ts";
+import { toggle } from "../../config/kinds.ts";
+import { joinPeer } from "../../config/peer-address.ts";
+import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.ts";
+import { oneLine, print } from "../base/output.ts";
+import { actAs, isAuthFailure } from "../remote/credentials.ts";
+import { nodeUrl, urlOption } from "../remote/http.ts";
+import { runningNode } from "../remote/local-nodes.ts";
+import { clusterOf } from "../remote/node-facts.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { nodeConfig, settingOptions } from "../serve/serve.ts";
+import { caFile, tlsOptions } from "../tls/client-tls.ts";
+import { endpointOf } from "../tls/endpoint.ts";
+import { examineDirectory, examineFilesAt } from "./data-examination.ts";
+import { EXAMINATIONS, type Finding } from "./examinations.ts";
+import { examineNode } from "./node-examination.ts";
 
 const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warning: "hm  ", bad: "bad " };
 /** The timeout for probing whether a node is listening. Another program on the port may never respond. */
@@ -110,7 +110,7 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0, mqttsPort: 0, httpsPort: 0 };
   for (const examine of EXAMINATIONS) yield* await examine(settings);
   if (config.tlsCert !== null) {
-    const { examineFiles } = await import("./tls-examination.js");
+    const { examineFiles } = await import("./tls-examination.ts");
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
@@ -134,7 +134,7 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
 
 async function certificateAt(base: URL): Promise<readonly Finding[]> {
   if (base.protocol !== "https:") return [];
-  const { examineServed } = await import("./tls-examination.js");
+  const { examineServed } = await import("./tls-examination.ts");
   return await examineServed(base);
 }
 

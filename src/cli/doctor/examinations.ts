@@ -5,18 +5,18 @@
 
 import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { asError } from "../../../common/errors.js";
-import { formatBytes } from "../../../common/format.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { AUTOMATIC, type GivenMemory, limits, memoryLimitOf } from "../../base/limits/limits.js";
-import { loadArgon2 } from "../../base/runtime/argon2-binary.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
-import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.js";
-import type { ServeConfig } from "../../config/config.js";
-import { openDataDirectory } from "../../replica/directory/data-directory.js";
-import { diskSpace } from "../../store/file-system.js";
-import { loadLmdb } from "../../store/state/lmdb-binary.js";
-import { checkPorts } from "../serve/port-check.js";
+import { asError } from "../../../common/errors.ts";
+import { formatBytes } from "../../../common/format.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { AUTOMATIC, type GivenMemory, limits, memoryLimitOf } from "../../base/limits/limits.ts";
+import { loadArgon2 } from "../../base/runtime/argon2-binary.ts";
+import { givenMemory } from "../../base/runtime/given-memory.ts";
+import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { openDataDirectory } from "../../replica/directory/data-directory.ts";
+import { diskSpace } from "../../store/file-system.ts";
+import { loadLmdb } from "../../store/state/lmdb-binary.ts";
+import { checkPorts } from "../serve/port-check.ts";
 
 export interface Finding {
   readonly verdict: "good" | "warning" | "bad";

@@ -3,16 +3,16 @@
  * problem (`GET /overview`). This module judges only its settings, and adds a few figures for information.
  */
 
-import { historyText } from "../../../clients/history-text.js";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { escaped } from "../../../common/format.js";
-import { isLoopback } from "../../config/hosts.js";
-import { call } from "../remote/api.js";
-import { clusterOf, isOpen, metricsOf, nodeFacts } from "../remote/node-facts.js";
-import { dailyWriteFindings } from "./daily-writes.js";
-import { bad, type Finding, good, warning } from "./examinations.js";
-import { figureFindings } from "./node-figures.js";
+import { historyText } from "../../../clients/history-text.ts";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { escaped } from "../../../common/format.ts";
+import { isLoopback } from "../../config/hosts.ts";
+import { call } from "../remote/api.ts";
+import { clusterOf, isOpen, metricsOf, nodeFacts } from "../remote/node-facts.ts";
+import { dailyWriteFindings } from "./daily-writes.ts";
+import { bad, type Finding, good, warning } from "./examinations.ts";
+import { figureFindings } from "./node-figures.ts";
 
 type Problem = Wire.Overview["problems"][number];
 

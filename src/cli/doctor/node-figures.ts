@@ -1,8 +1,8 @@
 /** The lines of `jangada doctor` that show a running node's figures for information, without judging them. */
 
-import { type MetricsSample, parseMetrics, quantileOf, sumOf } from "../../../clients/metrics-sample.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import { type Finding, good } from "./examinations.js";
+import { type MetricsSample, parseMetrics, quantileOf, sumOf } from "../../../clients/metrics-sample.ts";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import { type Finding, good } from "./examinations.ts";
 
 interface Figure {
   /** The line is left out if the node does not export this metric, as an edge does not for its disk. */

@@ -7,22 +7,22 @@ import { once } from "node:events";
 import { stat } from "node:fs/promises";
 import type { AddressInfo } from "node:net";
 import { checkServerIdentity, connect, createServer, type DetailedPeerCertificate } from "node:tls";
-import { asError } from "../../../common/errors.js";
-import { ConfigError } from "../../base/errors.js";
-import type { ServeConfig } from "../../config/config.js";
-import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt } from "../../services/security/authorities.js";
+import { asError } from "../../../common/errors.ts";
+import { ConfigError } from "../../base/errors.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt } from "../../services/security/authorities.ts";
 import {
   authoritiesOf,
   type CertificatePair,
   readCertificatePair,
   readTlsFile,
-} from "../../services/security/certificate-files.js";
-import { namesIn } from "../certs/names.js";
-import { clientContext } from "../tls/client-files.js";
-import { type ClientTls, clientTls } from "../tls/client-tls.js";
-import { type Endpoint, endpointOf } from "../tls/endpoint.js";
-import { isUnknownAuthority, tlsCause } from "../tls/tls-failure.js";
-import { bad, type Finding, good, warning } from "./examinations.js";
+} from "../../services/security/certificate-files.ts";
+import { namesIn } from "../certs/names.ts";
+import { clientContext } from "../tls/client-files.ts";
+import { type ClientTls, clientTls } from "../tls/client-tls.ts";
+import { type Endpoint, endpointOf } from "../tls/endpoint.ts";
+import { isUnknownAuthority, tlsCause } from "../tls/tls-failure.ts";
+import { bad, type Finding, good, warning } from "./examinations.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_LEFT_MIN = 14;

@@ -1,16 +1,16 @@
 /** `jangada history`: prints stored messages and exits. */
 
-import { historyRecords } from "../../../clients/js/src/history/history.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { printable, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, optionsHelp, readArguments, refuseTogether } from "../base/command.js";
-import { print } from "../base/output.js";
-import { checkCount } from "../base/verbs.js";
-import { call, sendTo } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { noteGap } from "../sub/stream.js";
-import { LETTERS_WITH_PUBLISHER, lettersHelp, linesAs, showsPublisher } from "../sub/sub-lines.js";
-import { rangeFlags } from "./range-flags.js";
+import { historyRecords } from "../../../clients/js/src/history/history.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { printable, text, toggle } from "../../config/kinds.ts";
+import { type CliCommand, optionsHelp, readArguments, refuseTogether } from "../base/command.ts";
+import { print } from "../base/output.ts";
+import { checkCount } from "../base/verbs.ts";
+import { call, sendTo } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { noteGap } from "../sub/stream.ts";
+import { LETTERS_WITH_PUBLISHER, lettersHelp, linesAs, showsPublisher } from "../sub/sub-lines.ts";
+import { rangeFlags } from "./range-flags.ts";
 
 const options = {
   ...rangeFlags,

@@ -1,7 +1,7 @@
 /** The flags that select a range of messages for `jangada history` and `jangada series`. */
 
-import { limits } from "../../base/limits/limits.js";
-import { count, printable } from "../../config/kinds.js";
+import { limits } from "../../base/limits/limits.ts";
+import { count, printable } from "../../config/kinds.ts";
 
 export const rangeFlags = {
   since: {

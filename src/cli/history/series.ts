@@ -3,23 +3,23 @@
  * JSON.
  */
 
-import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/history/series.js";
-import { csvText } from "../../../common/csv-text.js";
-import { ConfigError } from "../../base/errors.js";
-import { isWildcard } from "../../base/topic-names/topic-name.js";
-import { oneOf, positiveNumber, printable, toggle } from "../../config/kinds.js";
-import { zoneNamed } from "../../config/zone.js";
-import { METERS } from "../../store/series/counter-rules.js";
-import { cellsOf, seriesColumnsOf } from "../../store/series/csv.js";
-import { LocalTime } from "../../store/series/local-time.js";
-import { counterEventText } from "../../store/series/notices.js";
-import { KINDS } from "../../store/series/points.js";
-import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
-import { counted, note, oneLine, print, table } from "../base/output.js";
-import { checkCount } from "../base/verbs.js";
-import { sendTo } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { rangeFlags } from "./range-flags.js";
+import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/history/series.ts";
+import { csvText } from "../../../common/csv-text.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { isWildcard } from "../../base/topic-names/topic-name.ts";
+import { oneOf, positiveNumber, printable, toggle } from "../../config/kinds.ts";
+import { zoneNamed } from "../../config/zone.ts";
+import { METERS } from "../../store/series/counter-rules.ts";
+import { cellsOf, seriesColumnsOf } from "../../store/series/csv.ts";
+import { LocalTime } from "../../store/series/local-time.ts";
+import { counterEventText } from "../../store/series/notices.ts";
+import { KINDS } from "../../store/series/points.ts";
+import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.ts";
+import { counted, note, oneLine, print, table } from "../base/output.ts";
+import { checkCount } from "../base/verbs.ts";
+import { sendTo } from "../remote/api.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { rangeFlags } from "./range-flags.ts";
 
 const options = {
   field: repeatable(

@@ -1,11 +1,11 @@
 /** `jangada import`: imports readings from files, or a mosquitto broker's configuration and data. */
 
-import { type CliCommand, flagsOf, requireWith } from "../base/command.js";
-import { verbCommand } from "../base/verbs.js";
-import { influxOptions } from "./influx/options.js";
-import { importOptions, mosquittoOptions } from "./options.js";
-import { exportImported, listImported, removeImported } from "./readings/manage.js";
-import { csvOptions, READING_FLAGS } from "./readings/options.js";
+import { type CliCommand, flagsOf, requireWith } from "../base/command.ts";
+import { verbCommand } from "../base/verbs.ts";
+import { influxOptions } from "./influx/options.ts";
+import { importOptions, mosquittoOptions } from "./options.ts";
+import { exportImported, listImported, removeImported } from "./readings/manage.ts";
+import { csvOptions, READING_FLAGS } from "./readings/options.ts";
 
 export const importCommand: CliCommand = verbCommand({
   name: "import",
@@ -24,22 +24,22 @@ export const importCommand: CliCommand = verbCommand({
     csv: {
       takes: ["FILE..."],
       flags: [...READING_FLAGS, ...flagsOf(csvOptions)],
-      run: async (_, paths, given) => (await import("./csv/import-csv.js")).importCsv(paths, given),
+      run: async (_, paths, given) => (await import("./csv/import-csv.ts")).importCsv(paths, given),
     },
     influx: {
       takes: ["FILE..."],
       flags: [...READING_FLAGS, ...flagsOf(influxOptions)],
-      run: async (_, paths, given) => (await import("./influx/import-influx.js")).importInflux(paths, given),
+      run: async (_, paths, given) => (await import("./influx/import-influx.ts")).importInflux(paths, given),
     },
     json: {
       takes: ["FILE..."],
       flags: READING_FLAGS,
-      run: async (_, paths, given) => (await import("./json/import-json.js")).importJson(paths, given),
+      run: async (_, paths, given) => (await import("./json/import-json.ts")).importJson(paths, given),
     },
     mosquitto: {
       takes: ["FILE"],
       flags: ["dry-run", ...flagsOf(mosquittoOptions)],
-      run: async (_, [path = ""], given) => (await import("./migrate.js")).migrate(path, given),
+      run: async (_, [path = ""], given) => (await import("./migrate.ts")).migrate(path, given),
     },
     ls: {
       takes: ["[FILTER]"],

@@ -5,31 +5,31 @@
 
 import { readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
-import { systemCode } from "../../../common/errors.js";
-import { quoted } from "../../../common/format.js";
-import { ConfigError } from "../../base/errors.js";
-import { silentLogger } from "../../base/runtime/logger.js";
-import { defaultConfig } from "../../config/config.js";
-import { isLoopback } from "../../config/hosts.js";
-import { withHome } from "../../config/paths.js";
-import { ClientFailure } from "../base/failure.js";
-import { counted, note, noteWarning, oneLine, print } from "../base/output.js";
-import { sendRevocations } from "../certs/send-revocations.js";
-import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
-import { selectNode } from "../remote/select-node.js";
-import { applyAccess } from "./apply/apply-access.js";
-import { applyBridges } from "./apply/apply-bridges.js";
-import { applyRetained, missingRetainedWarnings } from "./apply/apply-retained.js";
-import { dialOptionsOf, oldAddress } from "./apply/old-broker.js";
-import { type Retained, readRetained } from "./apply/read-retained.js";
-import { ImportRun } from "./apply/run.js";
-import { UnusableFile } from "./conf/paths.js";
-import { type Conf, readConf } from "./conf/read-conf.js";
-import type { ImportOptions } from "./options.js";
-import { unacceptedOpenings } from "./plan/openings.js";
-import { errorCount, type Plan, parseServeConfig, planOf } from "./plan/plan.js";
-import { formatImportReport, summaryOf } from "./report.js";
-import { dataDirIn, type SettingsFile, settingsFileOf, writeSettingsFile } from "./settings-file.js";
+import { systemCode } from "../../../common/errors.ts";
+import { quoted } from "../../../common/format.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { silentLogger } from "../../base/runtime/logger.ts";
+import { defaultConfig } from "../../config/config.ts";
+import { isLoopback } from "../../config/hosts.ts";
+import { withHome } from "../../config/paths.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { counted, note, noteWarning, oneLine, print } from "../base/output.ts";
+import { sendRevocations } from "../certs/send-revocations.ts";
+import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.ts";
+import { selectNode } from "../remote/select-node.ts";
+import { applyAccess } from "./apply/apply-access.ts";
+import { applyBridges } from "./apply/apply-bridges.ts";
+import { applyRetained, missingRetainedWarnings } from "./apply/apply-retained.ts";
+import { dialOptionsOf, oldAddress } from "./apply/old-broker.ts";
+import { type Retained, readRetained } from "./apply/read-retained.ts";
+import { ImportRun } from "./apply/run.ts";
+import { UnusableFile } from "./conf/paths.ts";
+import { type Conf, readConf } from "./conf/read-conf.ts";
+import type { ImportOptions } from "./options.ts";
+import { unacceptedOpenings } from "./plan/openings.ts";
+import { errorCount, type Plan, parseServeConfig, planOf } from "./plan/plan.ts";
+import { formatImportReport, summaryOf } from "./report.ts";
+import { dataDirIn, type SettingsFile, settingsFileOf, writeSettingsFile } from "./settings-file.ts";
 
 interface Migration {
   readonly given: ImportOptions;
@@ -201,7 +201,7 @@ async function applyToDirectory(migration: Migration): Promise<number> {
     httpPort: 0,
     dataDir: directory,
   };
-  const { startNode } = await import("../../node/node.js");
+  const { startNode } = await import("../../node/node.ts");
   const node = await startNode({ ...config, ...local }, { logger: silentLogger });
   const code = await applyToNode(migration, `http://${node.http}`, true).finally(() => node.stop());
   const last =

@@ -1,9 +1,9 @@
 /** The flags of `jangada import`. */
-import { oneOf, path, printable, text, toggle } from "../../config/kinds.js";
-import { type Given, repeatable } from "../base/command.js";
-import { nodeOptions } from "../remote/select-node.js";
-import { influxOptions } from "./influx/options.js";
-import { csvOptions, readingOptions } from "./readings/options.js";
+import { oneOf, path, printable, text, toggle } from "../../config/kinds.ts";
+import { type Given, repeatable } from "../base/command.ts";
+import { nodeOptions } from "../remote/select-node.ts";
+import { influxOptions } from "./influx/options.ts";
+import { csvOptions, readingOptions } from "./readings/options.ts";
 
 export const mosquittoOptions = {
   out: {

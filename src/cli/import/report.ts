@@ -1,9 +1,9 @@
 /** Formats the import plan as a report that says how each line of mosquitto.conf is handled. */
-import { counted, oneLine } from "../base/output.js";
-import { type ConfLine, VERDICT_LABELS, type Verdict } from "./conf/line.js";
-import { isShown, scopeOf } from "./conf/options.js";
-import { formatAclReport } from "./plan/acl-report.js";
-import type { Plan } from "./plan/plan.js";
+import { counted, oneLine } from "../base/output.ts";
+import { type ConfLine, VERDICT_LABELS, type Verdict } from "./conf/line.ts";
+import { isShown, scopeOf } from "./conf/options.ts";
+import { formatAclReport } from "./plan/acl-report.ts";
+import type { Plan } from "./plan/plan.ts";
 
 const HIDDEN = "***";
 

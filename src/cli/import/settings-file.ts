@@ -5,12 +5,12 @@
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import yaml from "js-yaml";
-import { systemCode } from "../../../common/errors.js";
-import { ConfigError } from "../../base/errors.js";
-import { decodeText } from "../../config/encoding.js";
-import { settingsIn } from "../../config/settings-file.js";
-import { ClientFailure } from "../base/failure.js";
-import type { SettingValue } from "./plan/draft.js";
+import { systemCode } from "../../../common/errors.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeText } from "../../config/encoding.ts";
+import { settingsIn } from "../../config/settings-file.ts";
+import { ClientFailure } from "../base/failure.ts";
+import type { SettingValue } from "./plan/draft.ts";
 
 type Settings = ReadonlyMap<string, SettingValue>;
 

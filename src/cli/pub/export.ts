@@ -1,14 +1,14 @@
 /** Collects the lines of `jangada topics export`, which are everything that deleting the topic removes. */
 
-import { Imports } from "../../../clients/js/src/administration/imports.js";
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { limits } from "../../base/limits/limits.js";
-import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import { isErasedLetter, originsOfLetter } from "../../store/erased-dead-letters.js";
-import { note, oneLine } from "../base/output.js";
-import { call, rowsOf, sendTo } from "../remote/api.js";
-import { topicPath } from "../remote/http.js";
+import { Imports } from "../../../clients/js/src/administration/imports.ts";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { DEAD_PREFIX } from "../../base/topic-names/topic-name.ts";
+import { isErasedLetter, originsOfLetter } from "../../store/erased-dead-letters.ts";
+import { note, oneLine } from "../base/output.ts";
+import { call, rowsOf, sendTo } from "../remote/api.ts";
+import { topicPath } from "../remote/http.ts";
 
 /** A message, an imported reading as `jangada import export` prints it, or a dead letter. */
 type ExportLine =

@@ -5,9 +5,9 @@
  * chunks.
  */
 import { isUtf8 } from "node:buffer";
-import { decodeLeniently, FileDecoder, markedEncoding } from "../../config/encoding.js";
-import { ClientFailure } from "../base/failure.js";
-import type { Input } from "../base/input.js";
+import { decodeLeniently, FileDecoder, markedEncoding } from "../../config/encoding.ts";
+import { ClientFailure } from "../base/failure.ts";
+import type { Input } from "../base/input.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 

@@ -1,9 +1,9 @@
 /** Reads the topic and payload arguments of `jangada pub` and `jangada request`. */
 
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { FlagHints } from "../../config/flags.js";
-import { openInput, readAll } from "../base/input.js";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { FlagHints } from "../../config/flags.ts";
+import { openInput, readAll } from "../base/input.ts";
 
 /** Returns hints for users who pass the topic or message with another tool's flags, such as `-t` and `-m`. */
 export function argumentAdvice(command: string): FlagHints {

@@ -1,11 +1,11 @@
 /** Defines the flags of `jangada pub`, and validates their combinations. */
-import { isScheduled } from "../../../clients/js/src/publishing/delays.js";
-import type { Conditional } from "../../../clients/js/src/publishing/transactions.js";
-import { ConfigError } from "../../base/errors.js";
-import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
-import type { Given } from "../base/command.js";
-import { nodeOptions } from "../remote/select-node.js";
-import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.js";
+import { isScheduled } from "../../../clients/js/src/publishing/delays.ts";
+import type { Conditional } from "../../../clients/js/src/publishing/transactions.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { count, path, printable, seconds, toggle } from "../../config/kinds.ts";
+import type { Given } from "../base/command.ts";
+import { nodeOptions } from "../remote/select-node.ts";
+import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.ts";
 
 export const options = {
   qos: {

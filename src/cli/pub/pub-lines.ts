@@ -4,18 +4,18 @@
  */
 
 import { constants } from "node:os";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { shaped } from "../../../clients/js/src/base/shape.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { limits } from "../../base/limits/limits.js";
-import { ClientFailure } from "../base/failure.js";
-import { type Input, type LineBatch, lineBatches, openInput } from "../base/input.js";
-import { note } from "../base/output.js";
-import { ProgressLine } from "../base/progress.js";
-import { isWorthRetrying } from "../remote/http-failure.js";
-import { isUtf8Text, normalizeLines } from "./normalize-lines.js";
-import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
-import { eventIdIn, type PublishStep, type TopicPublisher } from "./publisher.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { shaped } from "../../../clients/js/src/base/shape.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { type Input, type LineBatch, lineBatches, openInput } from "../base/input.ts";
+import { note } from "../base/output.ts";
+import { ProgressLine } from "../base/progress.ts";
+import { isWorthRetrying } from "../remote/http-failure.ts";
+import { isUtf8Text, normalizeLines } from "./normalize-lines.ts";
+import { RECORDS_MAX, RecordRequests } from "./pub-records.ts";
+import { eventIdIn, type PublishStep, type TopicPublisher } from "./publisher.ts";
 
 /** A line-based input format of `jangada pub`, and how its lines are published. */
 export interface LineKind {

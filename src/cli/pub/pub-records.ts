@@ -8,15 +8,15 @@
  * node rejects this, because the body differs. The rerun then sends lines 1-4, which the node recognizes as
  * already published.
  */
-import type { ImportedReading } from "../../../clients/js/src/administration/imports.js";
-import { shaped } from "../../../clients/js/src/base/shape.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { limits } from "../../base/limits/limits.js";
-import { ClientFailure } from "../base/failure.js";
-import type { LineBatch } from "../base/input.js";
-import { note } from "../base/output.js";
-import type { PublishStep, TopicPublisher } from "./publisher.js";
-import { RecordWarnings } from "./record-warnings.js";
+import type { ImportedReading } from "../../../clients/js/src/administration/imports.ts";
+import { shaped } from "../../../clients/js/src/base/shape.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { ClientFailure } from "../base/failure.ts";
+import type { LineBatch } from "../base/input.ts";
+import { note } from "../base/output.ts";
+import type { PublishStep, TopicPublisher } from "./publisher.ts";
+import { RecordWarnings } from "./record-warnings.ts";
 import {
   type OtherLine,
   otherLineIn,
@@ -25,7 +25,7 @@ import {
   timestampIn,
   type Unpublishable,
   withOwnTime,
-} from "./records.js";
+} from "./records.ts";
 
 export const RECORDS_MAX = 2_048;
 /** The batch sizes to try: the powers of two from `RECORDS_MAX` down to 1. */

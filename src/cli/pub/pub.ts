@@ -3,24 +3,24 @@
  * duplicates.
  */
 
-import { delayedIn, isScheduled } from "../../../clients/js/src/publishing/delays.js";
+import { delayedIn, isScheduled } from "../../../clients/js/src/publishing/delays.ts";
 import {
   commit,
   onlyResult,
   type TransactionMessage,
   transactionRequest,
-} from "../../../clients/js/src/publishing/transactions.js";
-import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/publishing/values.js";
-import type { Query } from "../../../clients/js/src/requests/address.js";
-import { ConfigError } from "../../base/errors.js";
-import { systemRandom } from "../../base/runtime/random.js";
-import type { FlagHints } from "../../config/flags.js";
-import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
-import { timeText } from "../base/describe.js";
-import { ClientFailure } from "../base/failure.js";
-import { deferOutputErrors, oneLine, print } from "../base/output.js";
-import { selectNode } from "../remote/select-node.js";
-import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./payload.js";
+} from "../../../clients/js/src/publishing/transactions.ts";
+import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/publishing/values.ts";
+import type { Query } from "../../../clients/js/src/requests/address.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { systemRandom } from "../../base/runtime/random.ts";
+import type { FlagHints } from "../../config/flags.ts";
+import { type CliCommand, optionsHelp, readArguments } from "../base/command.ts";
+import { timeText } from "../base/describe.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { deferOutputErrors, oneLine, print } from "../base/output.ts";
+import { selectNode } from "../remote/select-node.ts";
+import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./payload.ts";
 import {
   checkCombination,
   conditionFromFlags,
@@ -29,10 +29,10 @@ import {
   linesOf,
   options,
   type PubOptions,
-} from "./pub-flags.js";
-import { publishLines, resumeAdvice } from "./pub-lines.js";
-import { eventIdIn, retryingSender, TopicPublisher } from "./publisher.js";
-import { NDJSON, type Post } from "./records.js";
+} from "./pub-flags.ts";
+import { publishLines, resumeAdvice } from "./pub-lines.ts";
+import { eventIdIn, retryingSender, TopicPublisher } from "./publisher.ts";
+import { NDJSON, type Post } from "./records.ts";
 
 const ADVICE: FlagHints = [
   ...argumentAdvice("pub"),

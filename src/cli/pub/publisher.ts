@@ -3,18 +3,18 @@
  * idempotency key.
  */
 
-import { type ImportedReading, Imports } from "../../../clients/js/src/administration/imports.js";
-import { retrying } from "../../../clients/js/src/base/retry.js";
-import { shaped } from "../../../clients/js/src/base/shape.js";
-import type { Ask } from "../../../clients/js/src/publishing/transactions.js";
-import type { Query } from "../../../clients/js/src/requests/address.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { type Clock, systemClock } from "../../base/runtime/clock.js";
-import { ClientFailure } from "../base/failure.js";
-import { note } from "../base/output.js";
-import { ATTEMPTS_MAX, requestOnce, topicPath } from "../remote/http.js";
-import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
-import type { Post, Unpublishable } from "./records.js";
+import { type ImportedReading, Imports } from "../../../clients/js/src/administration/imports.ts";
+import { retrying } from "../../../clients/js/src/base/retry.ts";
+import { shaped } from "../../../clients/js/src/base/shape.ts";
+import type { Ask } from "../../../clients/js/src/publishing/transactions.ts";
+import type { Query } from "../../../clients/js/src/requests/address.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { type Clock, systemClock } from "../../base/runtime/clock.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note } from "../base/output.ts";
+import { ATTEMPTS_MAX, requestOnce, topicPath } from "../remote/http.ts";
+import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.ts";
+import type { Post, Unpublishable } from "./records.ts";
 
 /**
  * A progress report from `jangada pub` while it publishes input lines. It describes either a successful HTTP

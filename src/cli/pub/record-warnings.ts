@@ -1,7 +1,7 @@
 /** Warns about timestamps in the input of `jangada pub --records` that may not have the intended effect. */
-import { parseDeviceTime } from "../../../common/device-time.js";
-import { DAY_MS } from "../../../common/units.js";
-import { note, oneLine } from "../base/output.js";
+import { parseDeviceTime } from "../../../common/device-time.ts";
+import { DAY_MS } from "../../../common/units.ts";
+import { note, oneLine } from "../base/output.ts";
 
 const QUOTED_CHARACTERS_MAX = 60;
 

@@ -1,14 +1,14 @@
 /** Converts the JSON lines of `jangada topics export` back to requests, for `jangada pub --records`. */
 
-import type { ImportedReading } from "../../../clients/js/src/administration/imports.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { limits } from "../../base/limits/limits.js";
-import { isPrintable } from "../../base/topic-names/topic-name.js";
-import { TIME_PROPERTY } from "../../state-machine/message-properties.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import { jsonOf } from "../remote/http.js";
-import { isUtf8Text } from "./normalize-lines.js";
+import type { ImportedReading } from "../../../clients/js/src/administration/imports.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { isPrintable } from "../../base/topic-names/topic-name.ts";
+import { TIME_PROPERTY } from "../../state-machine/message-properties.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
+import { jsonOf } from "../remote/http.ts";
+import { isUtf8Text } from "./normalize-lines.ts";
 
 /**
  * One message from the JSON input of `jangada pub --records`. It has not been validated, so its fields may

@@ -4,23 +4,23 @@
  * a route, a parameter, or a response field that `--json` prints.
  */
 
-import { Access, Grants, Issuers, Limits } from "../../../clients/js/src/administration/access.js";
-import { Alarms } from "../../../clients/js/src/administration/alarms.js";
-import { Consumers } from "../../../clients/js/src/administration/consumers.js";
-import { DenyRules } from "../../../clients/js/src/administration/deny-rules.js";
-import { RetentionRules } from "../../../clients/js/src/administration/retention.js";
-import { Shares } from "../../../clients/js/src/administration/shares.js";
-import { Topics } from "../../../clients/js/src/administration/topics.js";
-import { type Shape, shaped } from "../../../clients/js/src/base/shape.js";
-import type { Jangada } from "../../../clients/js/src/client.js";
-import type { Query } from "../../../clients/js/src/requests/address.js";
-import type { Request } from "../../../clients/js/src/requests/exchange.js";
-import { paged, type Send } from "../../../clients/js/src/requests/managing.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { formatBytes } from "../../../common/format.js";
-import { limits } from "../../base/limits/limits.js";
-import { ClientFailure } from "../base/failure.js";
-import { requestOnce, withRetryAfter } from "./http.js";
+import { Access, Grants, Issuers, Limits } from "../../../clients/js/src/administration/access.ts";
+import { Alarms } from "../../../clients/js/src/administration/alarms.ts";
+import { Consumers } from "../../../clients/js/src/administration/consumers.ts";
+import { DenyRules } from "../../../clients/js/src/administration/deny-rules.ts";
+import { RetentionRules } from "../../../clients/js/src/administration/retention.ts";
+import { Shares } from "../../../clients/js/src/administration/shares.ts";
+import { Topics } from "../../../clients/js/src/administration/topics.ts";
+import { type Shape, shaped } from "../../../clients/js/src/base/shape.ts";
+import type { Jangada } from "../../../clients/js/src/client.ts";
+import type { Query } from "../../../clients/js/src/requests/address.ts";
+import type { Request } from "../../../clients/js/src/requests/exchange.ts";
+import { paged, type Send } from "../../../clients/js/src/requests/managing.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { formatBytes } from "../../../common/format.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { requestOnce, withRetryAfter } from "./http.ts";
 
 /**
  * Returns the function through which `@jangada/client` sends requests to the node at `base`. It retries when

@@ -3,14 +3,14 @@
  * terminal, and `--yes` elsewhere.
  */
 
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import { shaped } from "../../../clients/js/src/base/shape.js";
-import { json } from "../../../clients/js/src/requests/managing.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../../common/removals.js";
-import { ConfigError } from "../../base/errors.js";
-import { ClientFailure } from "../base/failure.js";
-import { sendTo } from "./api.js";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import { shaped } from "../../../clients/js/src/base/shape.ts";
+import { json } from "../../../clients/js/src/requests/managing.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../../common/removals.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { sendTo } from "./api.ts";
 
 export interface Consent {
   readonly yes?: boolean;

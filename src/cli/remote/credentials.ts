@@ -7,11 +7,11 @@ import { userInfo } from "node:os";
 import { resolve } from "node:path";
 import querystring from "node:querystring";
 import type { IClientOptions, Packet } from "mqtt";
-import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
-import { OS_USER_HEADER } from "../../services/security/local-secret.js";
-import { ClientFailure } from "../base/failure.js";
-import { clientTls } from "../tls/client-tls.js";
-import { localSecretFor } from "./local-nodes.js";
+import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
+import { OS_USER_HEADER } from "../../services/security/local-secret.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { clientTls } from "../tls/client-tls.ts";
+import { localSecretFor } from "./local-nodes.ts";
 
 export type CliCredentials =
   | { readonly by: "password"; readonly user: string; readonly password: string }

@@ -7,13 +7,13 @@ import {
   problemIn,
   RETRYABLE_STATUSES,
   retryAfterMsIn,
-} from "../../../clients/js/src/base/errors.js";
-import { fullJitterMs } from "../../../clients/js/src/base/retry.js";
-import { type HttpResponse, SilenceError, textOf } from "../../base/runtime/http-request.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import { tlsCause } from "../tls/tls-failure.js";
-import { withRemedy } from "./credentials.js";
+} from "../../../clients/js/src/base/errors.ts";
+import { fullJitterMs } from "../../../clients/js/src/base/retry.ts";
+import { type HttpResponse, SilenceError, textOf } from "../../base/runtime/http-request.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
+import { tlsCause } from "../tls/tls-failure.ts";
+import { withRemedy } from "./credentials.ts";
 
 /** Matches the error codes of Node's HTTP parser, which mean that the server does not speak HTTP. */
 const NOT_HTTP = /^HPE_/;

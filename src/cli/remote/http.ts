@@ -1,23 +1,23 @@
 /** Sends `@jangada/client` requests over `node:http`, with the command's credentials and TLS options. */
 
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import { retrying } from "../../../clients/js/src/base/retry.js";
-import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/base/warnings.js";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import { retrying } from "../../../clients/js/src/base/retry.ts";
+import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/base/warnings.ts";
 import {
   addressAt,
   ESCAPED_SLASH_ERRORS,
   topicPath as pathOfTopic,
   withoutSlashes,
-} from "../../../clients/js/src/requests/address.js";
-import type { Request } from "../../../clients/js/src/requests/exchange.js";
-import { type HttpRequest, type HttpResponse, sendRequest, textOf } from "../../base/runtime/http-request.js";
-import { checkValue, httpUrl } from "../../config/kinds.js";
-import type { Option } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, noteWarning } from "../base/output.js";
-import { clientTls } from "../tls/client-tls.js";
-import { credentialsFor } from "./credentials.js";
-import { connectionFailure, failureOfResponse, retryWaitMs } from "./http-failure.js";
+} from "../../../clients/js/src/requests/address.ts";
+import type { Request } from "../../../clients/js/src/requests/exchange.ts";
+import { type HttpRequest, type HttpResponse, sendRequest, textOf } from "../../base/runtime/http-request.ts";
+import { checkValue, httpUrl } from "../../config/kinds.ts";
+import type { Option } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note, noteWarning } from "../base/output.ts";
+import { clientTls } from "../tls/client-tls.ts";
+import { credentialsFor } from "./credentials.ts";
+import { connectionFailure, failureOfResponse, retryWaitMs } from "./http-failure.ts";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /**

@@ -7,16 +7,16 @@ import { readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
-import { asError } from "../../../common/errors.js";
-import { ConfigError } from "../../base/errors.js";
-import { isLoopback } from "../../config/hosts.js";
-import { readUpTo } from "../../config/paths.js";
+import { asError } from "../../../common/errors.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { isLoopback } from "../../config/hosts.ts";
+import { readUpTo } from "../../config/paths.ts";
 import {
   LOCAL_SECRET_FILE,
   type LocalSecret,
   readLocalSecret,
-} from "../../services/security/local-secret.js";
-import { pathIn } from "../tls/client-tls.js";
+} from "../../services/security/local-secret.ts";
+import { pathIn } from "../tls/client-tls.ts";
 
 /** The default of `--data-dir`. A test compares it with the table of settings, which is slow to load. */
 export const DEFAULT_DIRECTORY = "data";
@@ -29,8 +29,8 @@ export async function namedDirectory(flag?: string, configFlag?: string): Promis
   const named = flag ?? pathIn("JANGADA_DATA_DIR");
   const path = configFlag ?? pathIn("JANGADA_CONFIG");
   if (named !== undefined || !path) return named;
-  const { layerOfFile } = await import("../../config/sources.js");
-  const { SETTINGS_FILE_BYTES_MAX } = await import("../../config/settings-file.js");
+  const { layerOfFile } = await import("../../config/sources.ts");
+  const { SETTINGS_FILE_BYTES_MAX } = await import("../../config/settings-file.ts");
   try {
     return layerOfFile(readUpTo(path, SETTINGS_FILE_BYTES_MAX), path).values.dataDir ?? DEFAULT_DIRECTORY;
   } catch (error) {

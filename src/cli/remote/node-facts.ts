@@ -1,13 +1,13 @@
 /** Queries for node and cluster status that several commands share. */
 
-import { hasCode } from "../../../clients/js/src/base/errors.js";
-import { rowsIn } from "../../../clients/js/src/requests/managing.js";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { type MetricsSample, parseMetrics } from "../../../clients/metrics-sample.js";
-import { textOf } from "../../base/runtime/http-request.js";
-import { ClientFailure } from "../base/failure.js";
-import { call, consistencyOf } from "./api.js";
-import { open, withRetryAfter } from "./http.js";
+import { hasCode } from "../../../clients/js/src/base/errors.ts";
+import { rowsIn } from "../../../clients/js/src/requests/managing.ts";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { type MetricsSample, parseMetrics } from "../../../clients/metrics-sample.ts";
+import { textOf } from "../../base/runtime/http-request.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { call, consistencyOf } from "./api.ts";
+import { open, withRetryAfter } from "./http.ts";
 
 /** Returns the response of `GET /node`, or an empty object if the user lacks permission. */
 export function nodeFacts(base: URL): Promise<Partial<Wire.Node>> {

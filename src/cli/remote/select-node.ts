@@ -1,15 +1,15 @@
 /** Handles the flags and environment variables with which client commands locate a node and authenticate. */
 import { resolve } from "node:path";
-import { ConfigError } from "../../base/errors.js";
-import { path, printable } from "../../config/kinds.js";
-import type { LocalSecret } from "../../services/security/local-secret.js";
-import type { Given } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
-import { askHidden } from "../base/hidden-input.js";
-import { chooseTls, tlsOptions } from "../tls/client-tls.js";
-import { actAs, type CliCredentials } from "./credentials.js";
-import { DEFAULT_URL, nodeUrl, urlOption } from "./http.js";
-import { DEFAULT_DIRECTORY, localNodes, namedDirectory, runningNode } from "./local-nodes.js";
+import { ConfigError } from "../../base/errors.ts";
+import { path, printable } from "../../config/kinds.ts";
+import type { LocalSecret } from "../../services/security/local-secret.ts";
+import type { Given } from "../base/command.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { askHidden } from "../base/hidden-input.ts";
+import { chooseTls, tlsOptions } from "../tls/client-tls.ts";
+import { actAs, type CliCredentials } from "./credentials.ts";
+import { DEFAULT_URL, nodeUrl, urlOption } from "./http.ts";
+import { DEFAULT_DIRECTORY, localNodes, namedDirectory, runningNode } from "./local-nodes.ts";
 
 export const nodeOptions = {
   url: urlOption,

@@ -4,13 +4,13 @@
  */
 
 import { constants } from "node:os";
-import { asError, systemCode } from "../../../common/errors.js";
-import { escaped } from "../../../common/format.js";
-import { ConfigError } from "../../base/errors.js";
-import { type Logger, silentLogger } from "../../base/runtime/logger.js";
-import type { ServeConfig } from "../../config/config.js";
-import { loadAndCheck, logConfigWarnings } from "../../node/launch.js";
-import { oneLine } from "../base/output.js";
+import { asError, systemCode } from "../../../common/errors.ts";
+import { escaped } from "../../../common/format.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { type Logger, silentLogger } from "../../base/runtime/logger.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { loadAndCheck, logConfigWarnings } from "../../node/launch.ts";
+import { oneLine } from "../base/output.ts";
 
 /**
  * Checks whether the node would start. Returns exit code 0 if so, and 1 otherwise. Throws `ConfigError` in

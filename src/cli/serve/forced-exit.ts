@@ -3,7 +3,7 @@
  * so on a hung disk it would never return.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { flushLogs } from "../../base/runtime/log-output.js";
+import { flushLogs } from "../../base/runtime/log-output.ts";
 
 const CHECKS = 20;
 const CHECK_PERIOD_MS = 50;

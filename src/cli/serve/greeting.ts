@@ -6,14 +6,14 @@
 import { realpathSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { basename, delimiter, dirname, relative, resolve } from "node:path";
-import { quoted } from "../../../common/format.js";
-import { version } from "../../base/runtime/package.js";
-import type { ServeConfig } from "../../config/config.js";
-import { localAddress } from "../../config/hosts.js";
-import type { RunningNode } from "../../node/node.js";
-import { oneLine } from "../base/output.js";
-import { DEFAULT_URL } from "../remote/http.js";
-import { DEFAULT_DIRECTORY } from "../remote/local-nodes.js";
+import { quoted } from "../../../common/format.ts";
+import { version } from "../../base/runtime/package.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { localAddress } from "../../config/hosts.ts";
+import type { RunningNode } from "../../node/node.ts";
+import { oneLine } from "../base/output.ts";
+import { DEFAULT_URL } from "../remote/http.ts";
+import { DEFAULT_DIRECTORY } from "../remote/local-nodes.ts";
 
 /**
  * Returns the banner line with this machine's external IPv4 addresses, or no lines unless the node listens on

@@ -1,9 +1,9 @@
 /** Checks whether a node could listen on its ports. */
 
 import { createServer } from "node:net";
-import type { ServeConfig } from "../../config/config.js";
-import { plainHost } from "../../config/hosts.js";
-import { peerSettings } from "../../config/peer-address.js";
+import type { ServeConfig } from "../../config/config.ts";
+import { plainHost } from "../../config/hosts.ts";
+import { peerSettings } from "../../config/peer-address.ts";
 
 interface PortCheck {
   /** The system error code, or `null` if the port is free. */

@@ -5,21 +5,21 @@
 
 import { closeSync } from "node:fs";
 import { isatty } from "node:tty";
-import { asError } from "../../../common/errors.js";
-import { ConfigError, FatalError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { systemClock } from "../../base/runtime/clock.js";
-import { type LogOutput, logOutputOf } from "../../base/runtime/log-output.js";
-import { createLogger, type Logger, type LogLevel, withEscapesKept } from "../../base/runtime/logger.js";
-import { tuneThread } from "../../base/runtime/tune-thread.js";
-import type { ServeConfig } from "../../config/config.js";
-import { loadAndStart, logConfigWarnings } from "../../node/launch.js";
-import { StoppedEarly } from "../../node/lifecycle.js";
-import type { RunningNode, StartOptions } from "../../node/node.js";
-import type { ServedCertificate } from "../../services/security/served-certificate.js";
-import { forceExit } from "./forced-exit.js";
-import { greeting } from "./greeting.js";
-import { startUnderSystemd } from "./systemd.js";
+import { asError } from "../../../common/errors.ts";
+import { ConfigError, FatalError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { systemClock } from "../../base/runtime/clock.ts";
+import { type LogOutput, logOutputOf } from "../../base/runtime/log-output.ts";
+import { createLogger, type Logger, type LogLevel, withEscapesKept } from "../../base/runtime/logger.ts";
+import { tuneThread } from "../../base/runtime/tune-thread.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { loadAndStart, logConfigWarnings } from "../../node/launch.ts";
+import { StoppedEarly } from "../../node/lifecycle.ts";
+import type { RunningNode, StartOptions } from "../../node/node.ts";
+import type { ServedCertificate } from "../../services/security/served-certificate.ts";
+import { forceExit } from "./forced-exit.ts";
+import { greeting } from "./greeting.ts";
+import { startUnderSystemd } from "./systemd.ts";
 
 /** Returns a function that creates loggers for standard output, whose lines are JSON unless it is a terminal. */
 async function loggers(output: LogOutput): Promise<(level: LogLevel) => Logger> {

@@ -3,15 +3,15 @@
  * client commands start quickly.
  */
 
-import { formatBytes } from "../../../common/format.js";
-import { chooseMemory, containerBytes } from "../../base/runtime/given-memory.js";
-import type { ConfigSources, ServeConfig } from "../../config/config.js";
-import { parseFlags } from "../../config/flags.js";
-import { settingsHelp } from "../../config/help.js";
-import { checkValue, path, toggle } from "../../config/kinds.js";
-import { readUpTo } from "../../config/paths.js";
-import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../../config/settings.js";
-import { type CliCommand, type Options, optionsHelp, shapesOf } from "../base/command.js";
+import { formatBytes } from "../../../common/format.ts";
+import { chooseMemory, containerBytes } from "../../base/runtime/given-memory.ts";
+import type { ConfigSources, ServeConfig } from "../../config/config.ts";
+import { parseFlags } from "../../config/flags.ts";
+import { settingsHelp } from "../../config/help.ts";
+import { checkValue, path, toggle } from "../../config/kinds.ts";
+import { readUpTo } from "../../config/paths.ts";
+import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../../config/settings.ts";
+import { type CliCommand, type Options, optionsHelp, shapesOf } from "../base/command.ts";
 
 export const settingOptions: Options = {
   [CONFIG_FILE.name]: { kind: path(CONFIG_FILE.placeholder), help: CONFIG_FILE.help },
@@ -55,8 +55,8 @@ ${settingsHelp()}`,
       return 0;
     }
     if (check !== undefined && checkValue(checkOptions.check.kind, check.value, "flag --check"))
-      return await (await import("./check-node.js")).runStartupCheck(config, warnings);
-    const { runNode } = await import("./run-node.js");
+      return await (await import("./check-node.ts")).runStartupCheck(config, warnings);
+    const { runNode } = await import("./run-node.ts");
     return await runNode(config, warnings);
   },
 };
@@ -69,8 +69,8 @@ export async function nodeConfig(
   argv: readonly string[],
   warn?: ConfigSources["warn"],
 ): Promise<ServeConfig | "help"> {
-  const { loadConfig } = await import("../../config/config.js");
-  const { SETTINGS_FILE_BYTES_MAX } = await import("../../config/settings-file.js");
+  const { loadConfig } = await import("../../config/config.ts");
+  const { SETTINGS_FILE_BYTES_MAX } = await import("../../config/settings-file.ts");
   const readFile = (path: string): Buffer => readUpTo(path, SETTINGS_FILE_BYTES_MAX);
   const config = loadConfig({ argv, environment: process.env, readFile, warn });
   if (config === "help") return config;

@@ -8,15 +8,15 @@
 
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { asError } from "../../../common/errors.js";
-import { FatalError } from "../../base/errors.js";
-import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { ServeConfig } from "../../config/config.js";
-import { loadAndStart } from "../../node/launch.js";
-import type { StartupProgress } from "../../node/lifecycle.js";
-import type { RunningNode, StartOptions } from "../../node/node.js";
-import { checkPorts } from "./port-check.js";
+import { asError } from "../../../common/errors.ts";
+import { FatalError } from "../../base/errors.ts";
+import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import { loadAndStart } from "../../node/launch.ts";
+import type { StartupProgress } from "../../node/lifecycle.ts";
+import type { RunningNode, StartOptions } from "../../node/node.ts";
+import { checkPorts } from "./port-check.ts";
 
 const POLL_MS = 1_000;
 /** How long to wait for other nodes. Those that are running accept or reject this one within that time. */

@@ -4,15 +4,15 @@
  */
 
 import { setMaxListeners } from "node:events";
-import { RELEASE } from "../../../clients/js/src/jobs/leases.js";
-import { PullCoordinator } from "../../../clients/js/src/jobs/pull-coordinator.js";
-import type { HeldJob } from "../../../clients/js/src/jobs/pulling.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, oneLine } from "../base/output.js";
-import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.js";
-import type { JobReplies } from "./job-replies.js";
-import { acknowledgeJob, describeJob, jobsOf, type Work } from "./jobs.js";
-import { StartFailures, whyNotStarted } from "./start-failures.js";
+import { RELEASE } from "../../../clients/js/src/jobs/leases.ts";
+import { PullCoordinator } from "../../../clients/js/src/jobs/pull-coordinator.ts";
+import type { HeldJob } from "../../../clients/js/src/jobs/pulling.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { note, oneLine } from "../base/output.ts";
+import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.ts";
+import type { JobReplies } from "./job-replies.ts";
+import { acknowledgeJob, describeJob, jobsOf, type Work } from "./jobs.ts";
+import { StartFailures, whyNotStarted } from "./start-failures.ts";
 
 /**
  * Signals within this interval count as one. Under npm, one Ctrl-C arrives twice: from the terminal and from

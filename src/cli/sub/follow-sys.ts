@@ -5,15 +5,15 @@
 
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
-import { addressAt } from "../../../clients/js/src/requests/address.js";
-import { isTopicFilter } from "../../base/topic-names/topic-name.js";
-import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import { credentialsFor, mqttAuthFailure } from "../remote/credentials.js";
-import { SILENCE_MS_MAX } from "../remote/http.js";
-import { nodeFacts } from "../remote/node-facts.js";
-import { clientTls } from "../tls/client-tls.js";
-import type { SubscriptionHandlers } from "./stream.js";
+import { addressAt } from "../../../clients/js/src/requests/address.ts";
+import { isTopicFilter } from "../../base/topic-names/topic-name.ts";
+import { ClientFailure } from "../base/failure.ts";
+import { oneLine } from "../base/output.ts";
+import { credentialsFor, mqttAuthFailure } from "../remote/credentials.ts";
+import { SILENCE_MS_MAX } from "../remote/http.ts";
+import { nodeFacts } from "../remote/node-facts.ts";
+import { clientTls } from "../tls/client-tls.ts";
+import type { SubscriptionHandlers } from "./stream.ts";
 
 /** The lowest reason code that indicates a failure (MQTT 5.0, 2.4). */
 const FIRST_FAILURE_CODE = 0x80;

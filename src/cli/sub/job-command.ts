@@ -2,12 +2,12 @@
 import { type SpawnOptions, spawn, spawnSync } from "node:child_process";
 import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { HeldJob } from "../../../clients/js/src/jobs/pulling.js";
-import { type MessageRecord, propertyOf, TopicMessage } from "../../../clients/js/src/messages/message.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { note, oneLine } from "../base/output.js";
-import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-processes.js";
+import type { HeldJob } from "../../../clients/js/src/jobs/pulling.ts";
+import { type MessageRecord, propertyOf, TopicMessage } from "../../../clients/js/src/messages/message.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { note, oneLine } from "../base/output.ts";
+import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-processes.ts";
 
 const SIGNALS = "TERM INT HUP";
 /**

@@ -1,15 +1,15 @@
 /** Implements `--respond`, which publishes the output of a job's command as the reply to a request. */
 
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import type { HeldJob } from "../../../clients/js/src/jobs/pulling.js";
-import { TopicMessage } from "../../../clients/js/src/messages/message.js";
-import { publishOne } from "../../../clients/js/src/publishing/publishing.js";
-import { ERROR_PROPERTY } from "../../../clients/js/src/publishing/requesting.js";
-import { ReplyTopics } from "../../../clients/js/src/subscribing/reply-topics.js";
-import { note, oneLine } from "../base/output.js";
-import { sendTo } from "../remote/api.js";
-import { topicPath } from "../remote/http.js";
-import { describeJob } from "./jobs.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type { HeldJob } from "../../../clients/js/src/jobs/pulling.ts";
+import { TopicMessage } from "../../../clients/js/src/messages/message.ts";
+import { publishOne } from "../../../clients/js/src/publishing/publishing.ts";
+import { ERROR_PROPERTY } from "../../../clients/js/src/publishing/requesting.ts";
+import { ReplyTopics } from "../../../clients/js/src/subscribing/reply-topics.ts";
+import { note, oneLine } from "../base/output.ts";
+import { sendTo } from "../remote/api.ts";
+import { topicPath } from "../remote/http.ts";
+import { describeJob } from "./jobs.ts";
 
 export class JobReplies {
   readonly #base: URL;

@@ -4,19 +4,19 @@
  * requests.
  */
 
-import type { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { retrying } from "../../../clients/js/src/base/retry.js";
-import { type JobAck, RELEASE } from "../../../clients/js/src/jobs/leases.js";
+import type { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { retrying } from "../../../clients/js/src/base/retry.ts";
+import { type JobAck, RELEASE } from "../../../clients/js/src/jobs/leases.ts";
 import {
   consumerPath,
   type HeldJob,
   type JobSource,
   pullJobs,
-} from "../../../clients/js/src/jobs/pulling.js";
-import { json } from "../../../clients/js/src/requests/managing.js";
-import { note, oneLine } from "../base/output.js";
-import { requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
-import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
+} from "../../../clients/js/src/jobs/pulling.ts";
+import { json } from "../../../clients/js/src/requests/managing.ts";
+import { note, oneLine } from "../base/output.ts";
+import { requestOnce, SILENCE_MS_MAX } from "../remote/http.ts";
+import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.ts";
 
 /**
  * How long the worker keeps retrying one request that acknowledges jobs. During shutdown, the shorter

@@ -3,7 +3,7 @@
  * exists while it is connected. `jangada sub` and `jangada ticket` both accept them. The node validates their
  * values.
  */
-import { printable, text } from "../../config/kinds.js";
+import { printable, text } from "../../config/kinds.ts";
 
 export const presenceFlags = {
   presence: {

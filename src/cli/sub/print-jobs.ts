@@ -2,10 +2,10 @@
  * `jangada sub --consumer`: prints the messages of a work queue on the broker. Each is acknowledged only
  * after it has been written to standard output.
  */
-import { RELEASE } from "../../../clients/js/src/jobs/leases.js";
-import { deferOutputErrors, printThrough } from "../base/output.js";
-import { acknowledgeJob, jobsOf, type Work } from "./jobs.js";
-import type { LineOf } from "./sub-lines.js";
+import { RELEASE } from "../../../clients/js/src/jobs/leases.ts";
+import { deferOutputErrors, printThrough } from "../base/output.ts";
+import { acknowledgeJob, jobsOf, type Work } from "./jobs.ts";
+import type { LineOf } from "./sub-lines.ts";
 
 const PULL_MAX = 100;
 

@@ -6,7 +6,7 @@
  * unacknowledged. A broken command thus cannot use up the jobs' delivery attempts and turn them into dead
  * letters.
  */
-import type { Ending } from "./job-command.js";
+import type { Ending } from "./job-command.ts";
 
 /**
  * Explanations for the exit statuses with which a shell reports that it cannot start a command (POSIX, Shell

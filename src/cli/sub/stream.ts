@@ -4,9 +4,9 @@
  */
 
 import { StringDecoder } from "node:string_decoder";
-import type { MessageRecord } from "../../../clients/js/src/messages/message.js";
-import type { Query } from "../../../clients/js/src/requests/address.js";
-import { resuming } from "../../../clients/js/src/streams/follow.js";
+import type { MessageRecord } from "../../../clients/js/src/messages/message.ts";
+import type { Query } from "../../../clients/js/src/requests/address.ts";
+import { resuming } from "../../../clients/js/src/streams/follow.ts";
 import {
   POSITION_HEADER,
   SILENCE_MS_MAX,
@@ -14,22 +14,22 @@ import {
   STREAM_TYPES,
   startOf,
   streamParser,
-} from "../../../clients/js/src/streams/read-stream.js";
+} from "../../../clients/js/src/streams/read-stream.ts";
 import {
   type Cursor,
   cursorOf,
   type Gap,
   positionIn,
   type StreamItem,
-} from "../../../clients/js/src/streams/stream-item.js";
+} from "../../../clients/js/src/streams/stream-item.ts";
 import {
   NO_LONGER_KEPT,
   type StreamOptions,
   streamQuery,
-} from "../../../clients/js/src/streams/stream-options.js";
-import { note, oneLine } from "../base/output.js";
-import { open, topicPath } from "../remote/http.js";
-import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
+} from "../../../clients/js/src/streams/stream-options.ts";
+import { note, oneLine } from "../base/output.ts";
+import { open, topicPath } from "../remote/http.ts";
+import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.ts";
 
 /** A message to print. The fields are optional because a `$SYS` message has no id or offset. */
 export type PrintedRecord = Partial<MessageRecord>;

@@ -3,12 +3,12 @@
  * placeholders.
  */
 
-import { withoutColours } from "../../../common/ansi.js";
-import { describePublisher } from "../../../common/publisher-text.js";
-import { ConfigError } from "../../base/errors.js";
-import { oneLine } from "../base/output.js";
-import { payloadIn, recordLine } from "../pub/records.js";
-import type { PrintedRecord } from "./stream.js";
+import { withoutColours } from "../../../common/ansi.ts";
+import { describePublisher } from "../../../common/publisher-text.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { oneLine } from "../base/output.ts";
+import { payloadIn, recordLine } from "../pub/records.ts";
+import type { PrintedRecord } from "./stream.ts";
 
 export type LineOf = (record: PrintedRecord) => string | Uint8Array;
 

@@ -1,10 +1,10 @@
 /** `jangada sub`: prints messages as payloads or records, across disconnections and restarts. */
 
-import { parseTicket } from "../../../clients/js/src/authentication/tickets.js";
-import { ConfigError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { FlagHints } from "../../config/flags.js";
-import { count, printable, text, toggle, topicFilters } from "../../config/kinds.js";
+import { parseTicket } from "../../../clients/js/src/authentication/tickets.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { FlagHints } from "../../config/flags.ts";
+import { count, printable, text, toggle, topicFilters } from "../../config/kinds.ts";
 import {
   type CliCommand,
   type Given,
@@ -12,20 +12,20 @@ import {
   readArguments,
   refuseTogether,
   requireWith,
-} from "../base/command.js";
-import { endWithin, note, oneLine, print } from "../base/output.js";
-import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
-import { actAs } from "../remote/credentials.js";
-import { nodeUrl } from "../remote/http.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { chooseTls } from "../tls/client-tls.js";
-import { Worker } from "./exec-jobs.js";
-import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
-import { JobReplies } from "./job-replies.js";
-import { presenceFlags } from "./presence-flags.js";
-import { printJobs } from "./print-jobs.js";
-import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute } from "./stream.js";
-import { type LineOf, lettersHelp, linesAs } from "./sub-lines.js";
+} from "../base/command.ts";
+import { endWithin, note, oneLine, print } from "../base/output.ts";
+import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.ts";
+import { actAs } from "../remote/credentials.ts";
+import { nodeUrl } from "../remote/http.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { chooseTls } from "../tls/client-tls.ts";
+import { Worker } from "./exec-jobs.ts";
+import { checkSyntax, environmentOf, JobCommand } from "./job-command.ts";
+import { JobReplies } from "./job-replies.ts";
+import { presenceFlags } from "./presence-flags.ts";
+import { printJobs } from "./print-jobs.ts";
+import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute } from "./stream.ts";
+import { type LineOf, lettersHelp, linesAs } from "./sub-lines.ts";
 
 /**
  * The largest value of `--concurrency`, the number of jobs that `jangada sub --exec` processes in parallel.
@@ -165,7 +165,7 @@ ${lettersHelp()}`,
       sources.push(followStream(ticket ?? streamRoute(base, stored), { from, retained, more }, subscriber));
     // Import lazily, so that other subscriptions start without loading the MQTT library.
     if (sys.length > 0)
-      sources.push(import("./follow-sys.js").then(({ followSys }) => followSys(base, sys, subscriber)));
+      sources.push(import("./follow-sys.ts").then(({ followSys }) => followSys(base, sys, subscriber)));
     await Promise.race(sources).finally(() => ended.abort());
     return 0;
   },

@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { format, parse } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
-import { ConfigError } from "../../base/errors.js";
-import { decodeLeniently } from "../../config/encoding.js";
-import { trustedPems } from "../../services/security/authorities.js";
-import { authoritiesOf, pairOf, readTlsFile } from "../../services/security/certificate-files.js";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeLeniently } from "../../config/encoding.ts";
+import { trustedPems } from "../../services/security/authorities.ts";
+import { authoritiesOf, pairOf, readTlsFile } from "../../services/security/certificate-files.ts";
 
 /**
  * Replacements that adapt the TLS file reader's error messages, which are written for a node, to client

@@ -2,10 +2,10 @@
 
 import type { Agent } from "node:https";
 import type { SecureContext } from "node:tls";
-import { ConfigError } from "../../base/errors.js";
-import { path } from "../../config/kinds.js";
-import { withHome } from "../../config/paths.js";
-import type { Given } from "../base/command.js";
+import { ConfigError } from "../../base/errors.ts";
+import { path } from "../../config/kinds.ts";
+import { withHome } from "../../config/paths.ts";
+import type { Given } from "../base/command.ts";
 
 export const tlsOptions = {
   ca: { kind: path("FILE"), help: "trust this CA instead of the public ones (or set JANGADA_CA)" },
@@ -69,7 +69,7 @@ export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promis
   if (key !== undefined && cert === undefined)
     throw new ConfigError("--cert-key or JANGADA_CERT_KEY needs --cert");
   if (ca === undefined && cert === undefined) return;
-  const { clientContext } = await import("./client-files.js");
+  const { clientContext } = await import("./client-files.ts");
   const { Agent } = await import("node:https");
   const secureContext = await clientContext(ca, cert, key);
   current = {

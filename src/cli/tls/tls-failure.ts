@@ -1,6 +1,6 @@
 /** Explains the cause and remedy of a failed TLS handshake, based on Node's error code. */
 import type { PeerCertificate } from "node:tls";
-import { oneLine } from "../base/output.js";
+import { oneLine } from "../base/output.ts";
 
 const UNKNOWN_AUTHORITY = /SELF_SIGNED|^UNABLE_TO_/;
 

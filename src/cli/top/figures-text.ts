@@ -1,8 +1,8 @@
 /** Formats the figures of `jangada top`: the cluster's totals, and then those of the responding node. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { type MetricsSample, quantileOf, sumOf } from "../../../clients/metrics-sample.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { type MetricsSample, quantileOf, sumOf } from "../../../clients/metrics-sample.ts";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
 
 type Row = readonly [name: string, ...values: string[]];
 

@@ -1,8 +1,8 @@
 /** Formats the response of `GET /overview` for `jangada top`, and formats lag values. */
 
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { formatBytes, formatNumber } from "../../../common/format.js";
-import { oneLine, table } from "../base/output.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { formatBytes, formatNumber } from "../../../common/format.ts";
+import { oneLine, table } from "../base/output.ts";
 
 /**
  * Formats a lag with its trend. For example, `~1200 (+30/s)` is an estimate that grows by 30 messages per

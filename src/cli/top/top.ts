@@ -1,18 +1,18 @@
 /** `jangada top`: shows a periodically refreshed view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import type { MetricsSample } from "../../../clients/metrics-sample.js";
-import { ConfigError } from "../../base/errors.js";
-import { count, duration, oneOf } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
-import { oneLine, print } from "../base/output.js";
-import { edgeTable, leaderLine, memberTable } from "../cluster.js";
-import { call } from "../remote/api.js";
-import { clusterOf, metricsOf } from "../remote/node-facts.js";
-import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { figuresText } from "./figures-text.js";
-import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import type { MetricsSample } from "../../../clients/metrics-sample.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { count, duration, oneOf } from "../../config/kinds.ts";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.ts";
+import { oneLine, print } from "../base/output.ts";
+import { edgeTable, leaderLine, memberTable } from "../cluster.ts";
+import { call } from "../remote/api.ts";
+import { clusterOf, metricsOf } from "../remote/node-facts.ts";
+import { nodeOptions, selectNode } from "../remote/select-node.ts";
+import { figuresText } from "./figures-text.ts";
+import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.ts";
 
 const options = {
   every: { kind: duration(100, 3_600_000), help: "the time between updates (default: 2s)" },

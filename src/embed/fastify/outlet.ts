@@ -7,8 +7,8 @@ import { Http2ServerResponse } from "node:http2";
 import type {} from "@fastify/sse";
 import type { FastifyReply } from "fastify";
 import type { JangadaError } from "jangada";
-import { NodeOutlet } from "../streams/node-outlet.js";
-import { type Head, STREAM_HEADERS } from "../streams/outlet.js";
+import { NodeOutlet } from "../streams/node-outlet.ts";
+import { type Head, STREAM_HEADERS } from "../streams/outlet.ts";
 
 /**
  * When the Fastify app shuts down, how long an SSE stream's HTTP/1 connection gets to send its remaining

@@ -5,17 +5,17 @@
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
 import type { Schema } from "jangada";
 import { Jangada } from "jangada";
-import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.js";
-import { isTransientFailure } from "../streams/failures.js";
-import { checkSecret } from "../streams/secret.js";
-import { serveStream } from "../streams/serve.js";
-import type { Awaitable, StreamChoice } from "../streams/types.js";
-import { FastifyOutlet } from "./outlet.js";
-import type { ConnectOptions, JangadaOptions } from "./types.js";
+import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.ts";
+import { isTransientFailure } from "../streams/failures.ts";
+import { checkSecret } from "../streams/secret.ts";
+import { serveStream } from "../streams/serve.ts";
+import type { Awaitable, StreamChoice } from "../streams/types.ts";
+import { FastifyOutlet } from "./outlet.ts";
+import type { ConnectOptions, JangadaOptions } from "./types.ts";
 
 export { topic } from "jangada";
-export type { StreamChoice, StreamEvent, StreamOptions, StreamTopic } from "../streams/types.js";
-export type { AppJangada, ConnectOptions, JangadaOptions, StartOptions } from "./types.js";
+export type { StreamChoice, StreamEvent, StreamOptions, StreamTopic } from "../streams/types.ts";
+export type { AppJangada, ConnectOptions, JangadaOptions, StartOptions } from "./types.ts";
 
 const NAME = "jangada";
 /**

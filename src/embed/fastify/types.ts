@@ -3,8 +3,8 @@
  * to install.
  */
 import type { ClientOptions, Jangada } from "jangada";
-import type { Broker, BrokerOptions } from "../server.js";
-import type { SigningOptions } from "../streams/types.js";
+import type { Broker, BrokerOptions } from "../server.ts";
+import type { SigningOptions } from "../streams/types.ts";
 
 declare module "fastify" {
   interface FastifyInstance {

@@ -2,7 +2,7 @@
  * Conflates a latest-value stream in the app while its client is slow. If the app stopped reading, its
  * kernel would keep acknowledging, and a node on another host would fill the socket with outdated rounds.
  */
-import { eventsIn } from "./upstream.js";
+import { eventsIn } from "./upstream.ts";
 
 /** The size of the waiting events at which the app stops reading from the node. */
 const PENDING_BYTES_MAX = 1024 * 1024;

@@ -1,8 +1,8 @@
 /** Pure functions that encode messages as Server-Sent Events (WHATWG HTML, 9.2.5). */
 import { isUtf8 } from "node:buffer";
 import type { TopicMessage } from "jangada";
-import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.js";
-import type { StreamEvent } from "./types.js";
+import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.ts";
+import type { StreamEvent } from "./types.ts";
 
 /**
  * Matches event names that an app may not use: those reserved by the stream or the browser, and those that

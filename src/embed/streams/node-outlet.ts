@@ -2,8 +2,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerResponse } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Http2Probe, type LinkProbe, TcpProbe } from "../../base/runtime/link-probe.js";
-import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
+import { Http2Probe, type LinkProbe, TcpProbe } from "../../base/runtime/link-probe.ts";
+import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.ts";
 
 /** How often a stream checks whether a slow link has delivered its bytes. */
 const PROBE_POLL_MS = 50;

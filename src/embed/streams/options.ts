@@ -1,7 +1,7 @@
 /** Validates and normalizes the topics and options that an app has chosen for a stream. */
 import { JangadaError } from "jangada";
-import { readDuration } from "../../../common/units.js";
-import type { StreamOptions, StreamTopic } from "./types.js";
+import { readDuration } from "../../../common/units.ts";
+import type { StreamOptions, StreamTopic } from "./types.ts";
 
 const NO_TOPICS =
   "the function of a stream must return a topic, a list of them or { topics }, unless it throws or sends its own response";

@@ -1,9 +1,9 @@
 /** Tracks how far an app's stream has come, and provides the signed id from which its client can resume. */
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { type IdOrder, withoutSuffixes } from "./id-order.js";
-import { latestDateMsOf } from "./options.js";
-import type { SignedIds } from "./signed-ids.js";
-import { type FilterStart, RETAINED_TO_COME, type StreamStart } from "./start.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { type IdOrder, withoutSuffixes } from "./id-order.ts";
+import { latestDateMsOf } from "./options.ts";
+import type { SignedIds } from "./signed-ids.ts";
+import { type FilterStart, RETAINED_TO_COME, type StreamStart } from "./start.ts";
 
 /**
  * How long one token is used. Whoever holds an id can lower its cursor to the token's bound, so the bound

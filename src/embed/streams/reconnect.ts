@@ -1,7 +1,7 @@
 /** Keeps a stream from a node open for one SSE client, and fails over to the next node when it is lost. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { RawRequest, RawStream } from "../../../clients/js/src/subscribing/raw-streams.js";
-import { isTransientFailure } from "./failures.js";
+import type { RawRequest, RawStream } from "../../../clients/js/src/subscribing/raw-streams.ts";
+import { isTransientFailure } from "./failures.ts";
 
 /** The longest pause before reconnecting to a node. It is random, so that streams do not all come at once. */
 const RECONNECT_MS_MAX = 1_000;

@@ -3,8 +3,8 @@
  * signed id. Messages are parsed only if the app's options require it.
  */
 import { type Jangada, TopicMessage } from "jangada";
-import type { RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.js";
-import { sendConflated } from "./conflation.js";
+import type { RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.ts";
+import { sendConflated } from "./conflation.ts";
 import {
   appEventText,
   eventText,
@@ -12,16 +12,16 @@ import {
   parseRecord,
   payloadEvent,
   publicRecords,
-} from "./events.js";
-import { isJangadaError } from "./failures.js";
-import { checkPublisher, checkStarts, dateMsOf } from "./options.js";
-import type { EventStreamOutlet } from "./outlet.js";
-import { StreamProgress } from "./progress.js";
-import { keepForwarding } from "./reconnect.js";
-import { signMessages } from "./sign-messages.js";
-import type { SignedIds } from "./signed-ids.js";
-import { freshStart, resumedStart, type StartParts, type StreamStart } from "./start.js";
-import { eventsIn, openUpstream, wholeEvents } from "./upstream.js";
+} from "./events.ts";
+import { isJangadaError } from "./failures.ts";
+import { checkPublisher, checkStarts, dateMsOf } from "./options.ts";
+import type { EventStreamOutlet } from "./outlet.ts";
+import { StreamProgress } from "./progress.ts";
+import { keepForwarding } from "./reconnect.ts";
+import { signMessages } from "./sign-messages.ts";
+import type { SignedIds } from "./signed-ids.ts";
+import { freshStart, resumedStart, type StartParts, type StreamStart } from "./start.ts";
+import { eventsIn, openUpstream, wholeEvents } from "./upstream.ts";
 
 /** The field with which a node ends a stream to test whether the client that holds a presence reconnects. */
 export const RENEWAL = "retry: 250\n";

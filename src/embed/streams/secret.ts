@@ -1,9 +1,9 @@
 /** Provides the secret with which an app signs its SSE event ids. */
 import type { Jangada } from "jangada";
-import { OLD_STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.js";
-import { BrokerError } from "../broker.js";
-import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
-import { rawStreamsOf } from "./upstream.js";
+import { OLD_STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.ts";
+import { BrokerError } from "../broker.ts";
+import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.ts";
+import { rawStreamsOf } from "./upstream.ts";
 
 const SECRET_LENGTH_MIN = 32;
 /**

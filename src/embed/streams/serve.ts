@@ -1,20 +1,20 @@
 /** Handles one request for an event stream, independently of the web framework. */
 import { setMaxListeners } from "node:events";
 import { type Jangada, JangadaError } from "jangada";
-import { reconnectsByItself } from "../../base/runtime/sse-clients.js";
-import type { BrokerLogger } from "../broker.js";
-import { log } from "../log.js";
-import { BROKER_TIMEOUT_MS, isJangadaError, isTransientFailure } from "./failures.js";
-import { IdOrder, tagOf } from "./id-order.js";
-import { filtersOf, optionsOf, unknownOptions } from "./options.js";
-import { type EventStreamOutlet, STREAM_HEADERS } from "./outlet.js";
-import { type RelayParts, relay } from "./relay.js";
-import { checkSecret, storedSecret } from "./secret.js";
-import { SignedIds } from "./signed-ids.js";
-import type { SigningOptions } from "./types.js";
-import { rawStreamsOf } from "./upstream.js";
-import { admitWarning } from "./warnings.js";
-import { relayWatch } from "./watch-relay.js";
+import { reconnectsByItself } from "../../base/runtime/sse-clients.ts";
+import type { BrokerLogger } from "../broker.ts";
+import { log } from "../log.ts";
+import { BROKER_TIMEOUT_MS, isJangadaError, isTransientFailure } from "./failures.ts";
+import { IdOrder, tagOf } from "./id-order.ts";
+import { filtersOf, optionsOf, unknownOptions } from "./options.ts";
+import { type EventStreamOutlet, STREAM_HEADERS } from "./outlet.ts";
+import { type RelayParts, relay } from "./relay.ts";
+import { checkSecret, storedSecret } from "./secret.ts";
+import { SignedIds } from "./signed-ids.ts";
+import type { SigningOptions } from "./types.ts";
+import { rawStreamsOf } from "./upstream.ts";
+import { admitWarning } from "./warnings.ts";
+import { relayWatch } from "./watch-relay.ts";
 
 export interface StreamRequest {
   readonly method: string | undefined;

@@ -1,5 +1,5 @@
 /** Handles a chunk of a node's stream as a whole, which is much cheaper than handling each event. */
-import { hasSecretRecord, publicRecords } from "./events.js";
+import { hasSecretRecord, publicRecords } from "./events.ts";
 
 const ID_FIELD = "id: ";
 

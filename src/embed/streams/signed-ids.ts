@@ -21,11 +21,11 @@
  * - `SIGNATURE` covers the route and the user. Without a user, it covers the set of filters instead.
  */
 import { createHmac, randomBytes } from "node:crypto";
-import { isSameSecret } from "../../base/runtime/same-secret.js";
-import { isWildcard } from "../../base/topic-names/topic-name.js";
-import { type ChosenFilter, latestDateMsOf } from "./options.js";
-import { digestOf, membershipTest } from "./set-digest.js";
-import type { StreamOptions } from "./types.js";
+import { isSameSecret } from "../../base/runtime/same-secret.ts";
+import { isWildcard } from "../../base/topic-names/topic-name.ts";
+import { type ChosenFilter, latestDateMsOf } from "./options.ts";
+import { digestOf, membershipTest } from "./set-digest.ts";
+import type { StreamOptions } from "./types.ts";
 
 /** The length of a signature in base64url characters, which is 96 bits. */
 const SIGNATURE_LENGTH = 16;

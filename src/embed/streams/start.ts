@@ -1,11 +1,11 @@
 /** Decides where each filter of an app's stream starts, from the app's options and the client's last id. */
 import { type Jangada, JangadaError, type PositionOptions } from "jangada";
-import { overlap } from "../../base/access/filters.js";
-import { isWildcard } from "../../base/topic-names/topic-name.js";
-import { EARLIEST, type IdOrder, withoutSuffixes } from "./id-order.js";
-import { type ChosenFilter, dateMsOf, latestDateMsOf } from "./options.js";
-import type { BoundedFilter, VerifiedId } from "./signed-ids.js";
-import type { StreamOptions } from "./types.js";
+import { overlap } from "../../base/access/filters.ts";
+import { isWildcard } from "../../base/topic-names/topic-name.ts";
+import { EARLIEST, type IdOrder, withoutSuffixes } from "./id-order.ts";
+import { type ChosenFilter, dateMsOf, latestDateMsOf } from "./options.ts";
+import type { BoundedFilter, VerifiedId } from "./signed-ids.ts";
+import type { StreamOptions } from "./types.ts";
 
 /** The suffix of a cursor whose client still needs the retained messages. */
 export const RETAINED_TO_COME = "~retained";

@@ -5,13 +5,13 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Jangada, Schema } from "jangada";
-import type { BrokerLogger } from "../broker.js";
-import { NodeOutlet } from "./node-outlet.js";
-import { serveStream } from "./serve.js";
-import type { Awaitable, SigningOptions, StreamChoice } from "./types.js";
-import { WebOutlet } from "./web-outlet.js";
+import type { BrokerLogger } from "../broker.ts";
+import { NodeOutlet } from "./node-outlet.ts";
+import { serveStream } from "./serve.ts";
+import type { Awaitable, SigningOptions, StreamChoice } from "./types.ts";
+import { WebOutlet } from "./web-outlet.ts";
 
-export type { StreamChoice, StreamEvent, StreamOptions, StreamTopic } from "./types.js";
+export type { StreamChoice, StreamEvent, StreamOptions, StreamTopic } from "./types.ts";
 
 export interface StreamSettings extends SigningOptions {
   /**

@@ -1,12 +1,12 @@
 /** Opens the node's stream that an app passes on to one client, and splits it into whole events. */
 import { type Jangada, JangadaError } from "jangada";
-import type { RawRequest, RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.js";
-import { agentFor } from "../../base/runtime/http-request.js";
-import { fetchWith } from "../direct-fetch.js";
-import { withoutSuffixes } from "./id-order.js";
-import type { StreamProgress } from "./progress.js";
-import { RETAINED_TO_COME } from "./start.js";
-import type { StreamOptions } from "./types.js";
+import type { RawRequest, RawStream, RawStreams } from "../../../clients/js/src/subscribing/raw-streams.ts";
+import { agentFor } from "../../base/runtime/http-request.ts";
+import { fetchWith } from "../direct-fetch.ts";
+import { withoutSuffixes } from "./id-order.ts";
+import type { StreamProgress } from "./progress.ts";
+import { RETAINED_TO_COME } from "./start.ts";
+import type { StreamOptions } from "./types.ts";
 
 /** The number of filters that a node accepts in a URL. */
 const URL_FILTERS_MAX = 64;

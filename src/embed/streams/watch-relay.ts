@@ -3,11 +3,11 @@
  * every connection begins with all values.
  */
 import { TopicMessage } from "jangada";
-import { eventText, hasSecretRecord, parseRecord, publicRecords } from "./events.js";
-import { checkWatch } from "./options.js";
-import { keepForwarding } from "./reconnect.js";
-import { RENEWAL, type RelayParts } from "./relay.js";
-import { acceptHeader, eventsIn, fitsUrl, STREAM_FETCH, wholeEvents } from "./upstream.js";
+import { eventText, hasSecretRecord, parseRecord, publicRecords } from "./events.ts";
+import { checkWatch } from "./options.ts";
+import { keepForwarding } from "./reconnect.ts";
+import { RENEWAL, type RelayParts } from "./relay.ts";
+import { acceptHeader, eventsIn, fitsUrl, STREAM_FETCH, wholeEvents } from "./upstream.ts";
 
 type Parts = Omit<RelayParts, "client" | "ids" | "order">;
 

@@ -1,5 +1,5 @@
 /** Writes an event stream to the body of a Fetch API `Response`. */
-import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
+import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.ts";
 
 /**
  * How many bytes of SSE events are buffered for a slow client. Once the buffer has reached this size, no more

@@ -3,11 +3,11 @@
  * listening socket so that the worker accepts them directly (loan.ts).
  */
 import type { Server, Socket } from "node:net";
-import { assertInvariant } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { systemClock } from "../../base/runtime/clock.js";
-import type { BoundAddress, ConnectionReceiver, PortName, PortUse } from "../../protocols/listen/sharing.js";
-import type { FromWorker } from "./messages.js";
+import { assertInvariant } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { systemClock } from "../../base/runtime/clock.ts";
+import type { BoundAddress, ConnectionReceiver, PortName, PortUse } from "../../protocols/listen/sharing.ts";
+import type { FromWorker } from "./messages.ts";
 
 export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
 

@@ -2,12 +2,12 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import type { Server, Socket } from "node:net";
-import { logOutputOf } from "../../base/runtime/log-output.js";
-import { type Logger, parseLine } from "../../base/runtime/logger.js";
-import type { PortName } from "../../protocols/listen/sharing.js";
-import type { DispatchTarget } from "./dispatcher.js";
-import type { Borrower } from "./loan.js";
-import type { FromWorker, ToWorker } from "./messages.js";
+import { logOutputOf } from "../../base/runtime/log-output.ts";
+import { type Logger, parseLine } from "../../base/runtime/logger.ts";
+import type { PortName } from "../../protocols/listen/sharing.ts";
+import type { DispatchTarget } from "./dispatcher.ts";
+import type { Borrower } from "./loan.ts";
+import type { FromWorker, ToWorker } from "./messages.ts";
 
 export interface ChildOptions {
   readonly name: string;

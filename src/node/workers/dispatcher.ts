@@ -3,15 +3,15 @@
  * no worker is available.
  */
 import type { Server, Socket } from "node:net";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
 import type {
   BoundAddress,
   ConnectionDispatcher,
   PortName,
   PortUse,
-} from "../../protocols/listen/sharing.js";
-import { type Borrower, Loan } from "./loan.js";
+} from "../../protocols/listen/sharing.ts";
+import { type Borrower, Loan } from "./loan.ts";
 
 export interface DispatchTarget {
   readonly isServing: boolean;

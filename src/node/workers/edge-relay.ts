@@ -6,8 +6,8 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream";
-import type { EdgeGate } from "../../protocols/http/context.js";
-import { dialNode, type PrivateAddress } from "./private-port.js";
+import type { EdgeGate } from "../../protocols/http/context.ts";
+import { dialNode, type PrivateAddress } from "./private-port.ts";
 
 export class EdgeRelay implements EdgeGate {
   readonly #node: PrivateAddress;

@@ -6,10 +6,10 @@
  * favour some of them, so the main process takes the socket back if their loads become uneven.
  */
 import type { AddressInfo, Server } from "node:net";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { PortName, PortUse } from "../../protocols/listen/sharing.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { PortName, PortUse } from "../../protocols/listen/sharing.ts";
 
 export interface Borrower {
   readonly isServing: boolean;

@@ -4,13 +4,13 @@
  */
 import { X509Certificate } from "node:crypto";
 import { deserialize, serialize } from "node:v8";
-import type { ServeConfig } from "../../config/config.js";
-import type { ClusterSecret } from "../../config/secret-file.js";
-import type { BoundAddress, PortName } from "../../protocols/listen/sharing.js";
-import type { TlsService } from "../../protocols/listen/tls-service.js";
-import type { CertificatePair } from "../../services/security/certificate-files.js";
-import type { KnownAuthorities } from "../../services/security/client-chains.js";
-import type { PrivateAddress } from "./private-port.js";
+import type { ServeConfig } from "../../config/config.ts";
+import type { ClusterSecret } from "../../config/secret-file.ts";
+import type { BoundAddress, PortName } from "../../protocols/listen/sharing.ts";
+import type { TlsService } from "../../protocols/listen/tls-service.ts";
+import type { CertificatePair } from "../../services/security/certificate-files.ts";
+import type { KnownAuthorities } from "../../services/security/client-chains.ts";
+import type { PrivateAddress } from "./private-port.ts";
 
 /**
  * The TLS configuration that the main process sends to each worker. Workers do not read the TLS files or

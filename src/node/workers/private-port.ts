@@ -6,9 +6,9 @@
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { systemClock } from "../../base/runtime/clock.js";
-import type { Purpose } from "../../replica/feed/net/proof.js";
-import { UnauthenticatedSockets } from "../../replica/feed/net/unauthenticated-sockets.js";
+import { systemClock } from "../../base/runtime/clock.ts";
+import type { Purpose } from "../../replica/feed/net/proof.ts";
+import { UnauthenticatedSockets } from "../../replica/feed/net/unauthenticated-sockets.ts";
 
 export interface PrivateAddress {
   readonly at: { readonly path: string } | { readonly host: string; readonly port: number };

@@ -1,9 +1,9 @@
 /** How many workers a node has, and with which memory and flags they run. */
 
-import { type GivenMemory, type MemoryBounds, memoryBounds } from "../../base/limits/limits.js";
-import { usableCores } from "../../base/runtime/cores.js";
-import { givenMemory, WORKER_HEAP_RATIO } from "../../base/runtime/given-memory.js";
-import type { ServeConfig } from "../../config/config.js";
+import { type GivenMemory, type MemoryBounds, memoryBounds } from "../../base/limits/limits.ts";
+import { usableCores } from "../../base/runtime/cores.ts";
+import { givenMemory, WORKER_HEAP_RATIO } from "../../base/runtime/given-memory.ts";
+import type { ServeConfig } from "../../config/config.ts";
 
 const MIB = 1024 * 1024;
 /** The minimum memory per process. `--workers auto` starts only as many workers as leave each this much. */

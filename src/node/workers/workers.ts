@@ -5,22 +5,22 @@
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { asError } from "../../../common/errors.js";
-import { FatalError } from "../../base/errors.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
-import { type Cancel, systemClock as clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { version } from "../../base/runtime/package.js";
-import { systemRandom } from "../../base/runtime/random.js";
-import type { ServeConfig } from "../../config/config.js";
-import type { ClusterSecret } from "../../config/secret-file.js";
-import type { TlsService } from "../../protocols/listen/tls-service.js";
-import type { ProtocolServer } from "../../protocols/protocol-server.js";
-import { Child } from "./child.js";
-import { Dispatcher } from "./dispatcher.js";
-import { sentTls, serializeForIpc } from "./messages.js";
-import { type PrivateAddress, PrivatePort, type PrivatePurpose } from "./private-port.js";
-import { heapFlags, inheritedFlags, ownMemory, workerCount } from "./sizing.js";
+import { asError } from "../../../common/errors.ts";
+import { FatalError } from "../../base/errors.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
+import { type Cancel, systemClock as clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { version } from "../../base/runtime/package.ts";
+import { systemRandom } from "../../base/runtime/random.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import type { ClusterSecret } from "../../config/secret-file.ts";
+import type { TlsService } from "../../protocols/listen/tls-service.ts";
+import type { ProtocolServer } from "../../protocols/protocol-server.ts";
+import { Child } from "./child.ts";
+import { Dispatcher } from "./dispatcher.ts";
+import { sentTls, serializeForIpc } from "./messages.ts";
+import { type PrivateAddress, PrivatePort, type PrivatePurpose } from "./private-port.ts";
+import { heapFlags, inheritedFlags, ownMemory, workerCount } from "./sizing.ts";
 
 export interface WorkersOptions {
   readonly config: ServeConfig;

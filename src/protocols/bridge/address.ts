@@ -2,8 +2,8 @@
  * Parses the remote broker URLs that users give for a bridge. Error messages never include the URL, because
  * it may contain a password or a token.
  */
-import { invalid } from "../../base/errors.js";
-import { MASK, URL_LENGTH_MAX } from "../webhook/destination.js";
+import { invalid } from "../../base/errors.ts";
+import { MASK, URL_LENGTH_MAX } from "../webhook/destination.ts";
 
 const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;
 /** Maps the URL schemes that other MQTT libraries use to the equivalent supported scheme. */

@@ -3,18 +3,18 @@
  * never include a URL or a secret.
  */
 import { randomBytes } from "node:crypto";
-import { invalid } from "../../base/errors.js";
-import { isTopicName } from "../../base/topic-names/topic-name.js";
+import { invalid } from "../../base/errors.ts";
+import { isTopicName } from "../../base/topic-names/topic-name.ts";
 import {
   type BridgeSettings,
   type Mapping,
   notificationTopicOf,
   OPTIONAL_DEFAULTS,
-} from "../../services/consumers/bridge/bridge-settings.js";
-import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.js";
-import { MASK } from "../webhook/destination.js";
-import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
-import { checkedAuthorities, checkedPair } from "./pem.js";
+} from "../../services/consumers/bridge/bridge-settings.ts";
+import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.ts";
+import { MASK } from "../webhook/destination.ts";
+import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.ts";
+import { checkedAuthorities, checkedPair } from "./pem.ts";
 
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 

@@ -1,7 +1,7 @@
 /** Builds a bridge's CONNECT packet for each supported protocol version. This module has no side effects. */
 import type { IConnectPacket } from "mqtt-packet";
-import { limits } from "../../base/limits/limits.js";
-import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.ts";
 
 /**
  * A protocol variant with which a bridge can connect. "bridge" is MQTT 3.1.1 with mosquitto's bridge flag in

@@ -3,8 +3,8 @@
  * Local option, and some MQTT 5.0 brokers ignore it.
  */
 import { createHash } from "node:crypto";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { LinkMessage } from "../../services/consumers/bridge/link.js";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { LinkMessage } from "../../services/consumers/bridge/link.ts";
 
 /**
  * For this long after a bridge publishes a message to the remote broker, it treats an identical incoming

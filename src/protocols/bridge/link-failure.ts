@@ -3,9 +3,9 @@
  * secrets, and no text from the remote broker except host names. This module has no side effects.
  */
 import type { PeerCertificate } from "node:tls";
-import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
-import { RefusedAddress } from "../dial/addresses.js";
-import { isEncrypted } from "./address.js";
+import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.ts";
+import { RefusedAddress } from "../dial/addresses.ts";
+import { isEncrypted } from "./address.ts";
 
 const OTHER_ID = "give the bridge another client id (--client-id)";
 const OTHER_VERSION = "it does not speak this version of MQTT; let the bridge find one (--protocol auto)";

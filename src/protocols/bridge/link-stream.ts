@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
-import { limits } from "../../base/limits/limits.js";
-import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
-import { ConnectionAttempt, type ConnectParts } from "../dial/connect.js";
-import { isEncrypted } from "./address.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.ts";
+import { ConnectionAttempt, type ConnectParts } from "../dial/connect.ts";
+import { isEncrypted } from "./address.ts";
 
 const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "ws:": 80, "wss:": 443 };
 

@@ -4,31 +4,31 @@
  */
 
 import type { IConnackPacket, Packet } from "mqtt-packet";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.ts";
 import type {
   BridgeLink,
   Dialer,
   LinkEnd,
   LinkListener,
   LinkMessage,
-} from "../../services/consumers/bridge/link.js";
+} from "../../services/consumers/bridge/link.ts";
 import {
   isShared,
   remoteFiltersOf,
   TopicMap,
   withoutSharePrefix,
-} from "../../services/consumers/bridge/mapping.js";
-import { createMessage } from "../../state-machine/message.js";
-import type { ConnectParts } from "../dial/connect.js";
-import type { MqttClient } from "../mqtt-client/client.js";
-import { encodeClientPublish, type Publish } from "../mqtt-client/publish.js";
-import { connectOf, DIALECTS, type Dialect } from "./link-connect.js";
-import { Echoes } from "./link-echoes.js";
-import { causeOfError, causeOfRefusal, describeReasonCode, reasonOfRefusedMessage } from "./link-failure.js";
-import { openStream, portOf } from "./link-stream.js";
+} from "../../services/consumers/bridge/mapping.ts";
+import { createMessage } from "../../state-machine/message.ts";
+import type { ConnectParts } from "../dial/connect.ts";
+import type { MqttClient } from "../mqtt-client/client.ts";
+import { encodeClientPublish, type Publish } from "../mqtt-client/publish.ts";
+import { connectOf, DIALECTS, type Dialect } from "./link-connect.ts";
+import { Echoes } from "./link-echoes.ts";
+import { causeOfError, causeOfRefusal, describeReasonCode, reasonOfRefusedMessage } from "./link-failure.ts";
+import { openStream, portOf } from "./link-stream.ts";
 
 const UNSUPPORTED_VERSION: readonly number[] = [1, 0x84];
 const NO_SUBSCRIBERS = 0x10;
@@ -312,7 +312,7 @@ class MqttLink implements BridgeLink {
     isToBeUsed: boolean,
   ): Promise<{ peer: Peer; outcome: "used" | "accepted" | "failed" }> {
     // Import the client lazily, so that a node without bridges does not load its codec.
-    const { MqttClient } = await import("../mqtt-client/client.js");
+    const { MqttClient } = await import("../mqtt-client/client.ts");
     const stream = await openStream(this.#url, this.#settings, this.#parts, this.#closed.signal);
     return new Promise((resolve) => {
       const client = new MqttClient(stream, connectOf(this.#settings, dialect), {

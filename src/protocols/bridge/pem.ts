@@ -1,6 +1,6 @@
 /** Checks the certificates and the key of a bridge, and rewrites them as plain PEM. */
-import { ConfigError, invalid } from "../../base/errors.js";
-import { certificatesIn, pairOf, type TlsFile } from "../../services/security/certificate-files.js";
+import { ConfigError, invalid } from "../../base/errors.ts";
+import { certificatesIn, pairOf, type TlsFile } from "../../services/security/certificate-files.ts";
 
 function fileOf(field: string, text: string): TlsFile {
   if (!text.includes("-----BEGIN "))

@@ -3,11 +3,11 @@
  * remote broker.
  */
 
-import { invalid, JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { isTopicFilter } from "../../base/topic-names/topic-name.js";
-import type { BridgeSettings, Mapping } from "../../services/consumers/bridge/bridge-settings.js";
-import { problemOfFilter } from "../../state-machine/consumers/consumer-view.js";
+import { invalid, JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { isTopicFilter } from "../../base/topic-names/topic-name.ts";
+import type { BridgeSettings, Mapping } from "../../services/consumers/bridge/bridge-settings.ts";
+import { problemOfFilter } from "../../state-machine/consumers/consumer-view.ts";
 
 const quoted = (text: string): string => JSON.stringify(text.slice(0, 200));
 

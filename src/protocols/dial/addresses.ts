@@ -1,9 +1,9 @@
 /** Resolves the host of an outbound connection to the IP addresses that the node is allowed to connect to. */
 import { isIP } from "node:net";
-import { invalid } from "../../base/errors.js";
-import { type Clock, systemClock } from "../../base/runtime/clock.js";
-import { type ResolveHost, systemResolve } from "../../base/runtime/resolver.js";
-import { type AddressCheck, createGuard } from "./guard.js";
+import { invalid } from "../../base/errors.ts";
+import { type Clock, systemClock } from "../../base/runtime/clock.ts";
+import { type ResolveHost, systemResolve } from "../../base/runtime/resolver.ts";
+import { type AddressCheck, createGuard } from "./guard.ts";
 
 export interface AddressParts {
   readonly guard: AddressCheck;

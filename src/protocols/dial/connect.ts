@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import { connect as connectTcp, isIP, type Socket } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
-import type { SocketBudget } from "../socket-budget.js";
-import { type AddressParts, allowedAddresses, hostnameOf } from "./addresses.js";
+import type { SocketBudget } from "../socket-budget.ts";
+import { type AddressParts, allowedAddresses, hostnameOf } from "./addresses.ts";
 
 /** Begins a TCP connection to an IP address. */
 export type Dial = (address: string, port: number) => Socket;

@@ -1,6 +1,6 @@
 /** Decides which IP addresses a webhook or a bridge may connect to. This module does no I/O. */
 import { isIP } from "node:net";
-import { ADDRESS_CLASSES, type AddressClass, inNetworks } from "../../config/networks.js";
+import { ADDRESS_CLASSES, type AddressClass, inNetworks } from "../../config/networks.ts";
 
 /**
  * Returns `null` if connecting to the IP address is allowed, or else a message with the reason and the fix.

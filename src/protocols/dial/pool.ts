@@ -4,8 +4,8 @@
  */
 import { Agent, type ClientRequestArgs, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { type RoundTrip, roundTrip } from "../../base/runtime/http-request.js";
-import type { ConnectionAttempt } from "./connect.js";
+import { type RoundTrip, roundTrip } from "../../base/runtime/http-request.ts";
+import type { ConnectionAttempt } from "./connect.ts";
 
 /** The maximum number of idle connections, across all endpoints. */
 const IDLE_MAX = 256;

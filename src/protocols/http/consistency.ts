@@ -7,8 +7,8 @@
  */
 
 import * as z from "zod";
-import { JangadaError } from "../../base/errors.js";
-import type { HttpContext } from "./context.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { HttpContext } from "./context.ts";
 
 /**
  * The name of the response header that carries an event id from which the client can continue reading. It

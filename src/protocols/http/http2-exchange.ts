@@ -10,8 +10,8 @@ import { type IncomingHttpHeaders, type OutgoingHttpHeaders, validateHeaderValue
 import { constants, type IncomingHttpHeaders as Http2Headers, type ServerHttp2Stream } from "node:http2";
 import { Readable } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import { shareCertificate } from "../../services/security/client-certificate.js";
-import type { MaybeProxied } from "../listen/proxy-header.js";
+import { shareCertificate } from "../../services/security/client-certificate.ts";
+import type { MaybeProxied } from "../listen/proxy-header.ts";
 
 /** The connection-specific headers that HTTP/2 forbids (RFC 9113, 8.2.2). */
 const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);

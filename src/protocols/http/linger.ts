@@ -4,14 +4,14 @@
  * briefly discards input, and only then closes the connection.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { limits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { isEventSource } from "../../base/runtime/sse-clients.js";
-import { type DenialContext, noteDenial } from "./access/denials.js";
-import { type HttpContext, refusalHeaders } from "./context.js";
-import { type HttpProblem, sendProblem } from "./problem.js";
-import { announcedLength, expectsContinue } from "./request/body.js";
-import { EVENT_STREAM_TYPE, retryField } from "./stream/stream-formats.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { isEventSource } from "../../base/runtime/sse-clients.ts";
+import { type DenialContext, noteDenial } from "./access/denials.ts";
+import { type HttpContext, refusalHeaders } from "./context.ts";
+import { type HttpProblem, sendProblem } from "./problem.ts";
+import { announcedLength, expectsContinue } from "./request/body.ts";
+import { EVENT_STREAM_TYPE, retryField } from "./stream/stream-formats.ts";
 
 export const LINGER_MS = 1_000;
 

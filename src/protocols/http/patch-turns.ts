@@ -3,10 +3,10 @@
  * is still the same (services/schemas/schema-check.ts). So a patch that another write has overtaken is sent again.
  */
 
-import { limits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { TransactionCommand } from "../../state-machine/command.js";
-import type { Failed, Published } from "../../state-machine/effects.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { TransactionCommand } from "../../state-machine/command.ts";
+import type { Failed, Published } from "../../state-machine/effects.ts";
 
 type Commit = () => Promise<Published | Failed>;
 

@@ -4,9 +4,9 @@
  */
 import { STATUS_CODES } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, type ErrorCode, JangadaError, REQUEST_ERRORS } from "../../base/errors.js";
-import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body-coding.js";
-import type { WholeResponse } from "./request/request-head.js";
+import { ERROR_CODES, type ErrorCode, JangadaError, REQUEST_ERRORS } from "../../base/errors.ts";
+import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body-coding.ts";
+import type { WholeResponse } from "./request/request-head.ts";
 
 export const STATUS_BY_CODE = Object.fromEntries(
   Object.entries(REQUEST_ERRORS).map(([code, { status }]) => [code, status]),

@@ -5,12 +5,12 @@
 
 import type { ServerResponse } from "node:http";
 import { setTimeout as wait } from "node:timers/promises";
-import { FairQueue } from "../../../common/fair-queue.js";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { isReading } from "./context.js";
+import { FairQueue } from "../../../common/fair-queue.ts";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { isReading } from "./context.ts";
 
 /**
  * The default pause between two expensive requests, as a fraction of the time that the first one took. The

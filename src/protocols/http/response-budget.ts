@@ -5,10 +5,10 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate } from "node:timers/promises";
-import { FairQueue } from "../../../common/fair-queue.js";
-import { JangadaError } from "../../base/errors.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { SMALL_TRANSFER_BYTES, STALLED_MS, Transfer, type TransferQueue } from "../transfer-queue.js";
+import { FairQueue } from "../../../common/fair-queue.ts";
+import { JangadaError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { SMALL_TRANSFER_BYTES, STALLED_MS, Transfer, type TransferQueue } from "../transfer-queue.ts";
 
 /** The size up to which a page of messages is read without a reservation, and the number of such reads at once. */
 const SMALL_PAGE_BYTES = 256 * 1024;

@@ -3,7 +3,7 @@
  * times the size of its data: JSON escapes a control character as six characters, and one wide character
  * doubles the whole string. Concatenation would also copy it several times.
  */
-import { isSmallJson } from "../../../common/json-size.js";
+import { isSmallJson } from "../../../common/json-size.ts";
 
 /**
  * The length above which accumulated text is moved into a buffer. Shorter text stays a string, which is

@@ -3,7 +3,7 @@
  * time out and reconnect, so a long FIFO queue would only ever serve connections that are about to be
  * abandoned.
  */
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 
 type Turn = () => void;
 

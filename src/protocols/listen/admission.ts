@@ -3,9 +3,9 @@
  * Excess connections are queued.
  */
 
-import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { AdaptiveLifo } from "./adaptive-lifo.js";
+import type { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { AdaptiveLifo } from "./adaptive-lifo.ts";
 
 /**
  * The burst size of the token bucket that limits new connections, as a duration. At 1,000 connections per

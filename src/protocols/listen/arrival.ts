@@ -6,13 +6,13 @@
  * client thus costs only a socket and a timer.
  */
 import type { Socket } from "node:net";
-import { limits } from "../../base/limits/limits.js";
-import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.js";
-import type { ConnectionRateLimiters } from "./admission.js";
-import { offeredProtocols } from "./client-hello.js";
-import { handshakeFailure, isTlsStart, misdirectionOf, type TransportFailure } from "./failures.js";
-import { type ProxySource, readProxyHeader } from "./proxy-header.js";
-import type { HandshakeListener, TlsService } from "./tls-service.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.ts";
+import type { ConnectionRateLimiters } from "./admission.ts";
+import { offeredProtocols } from "./client-hello.ts";
+import { handshakeFailure, isTlsStart, misdirectionOf, type TransportFailure } from "./failures.ts";
+import { type ProxySource, readProxyHeader } from "./proxy-header.ts";
+import type { HandshakeListener, TlsService } from "./tls-service.ts";
 
 /**
  * The settings and callbacks of the protocol server that receives new connections. All its connections share

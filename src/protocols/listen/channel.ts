@@ -4,9 +4,9 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { certificateOf } from "../../services/security/client-certificate.js";
-import type { ClientCertificate } from "../../services/security/credentials.js";
-import type { MaybeProxied } from "./proxy-header.js";
+import { certificateOf } from "../../services/security/client-certificate.ts";
+import type { ClientCertificate } from "../../services/security/credentials.ts";
+import type { MaybeProxied } from "./proxy-header.ts";
 
 export interface Channel extends MaybeProxied {
   readonly isEncrypted: boolean;

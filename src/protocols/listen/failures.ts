@@ -1,8 +1,8 @@
 /**
  * Classifies the TLS and PROXY protocol failures that end a connection before it reaches its protocol server.
  */
-import type { TRANSPORT_ERRORS } from "../../base/connection-errors.js";
-import { hasProxySignature } from "./proxy-header.js";
+import type { TRANSPORT_ERRORS } from "../../base/connection-errors.ts";
+import { hasProxySignature } from "./proxy-header.ts";
 
 export type TransportFailure = keyof typeof TRANSPORT_ERRORS;
 

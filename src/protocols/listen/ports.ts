@@ -5,22 +5,22 @@
 
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { TRANSPORT_ERRORS } from "../../base/connection-errors.js";
-import { FatalError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { type Clock, systemClock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { listenOnSecondLoopback } from "../../base/runtime/loopback.js";
-import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
-import { plainHost } from "../../config/hosts.js";
-import { inNetworks } from "../../config/networks.js";
-import type { ClientEvents } from "../../services/overview/clients/events.js";
-import type { SocketBudget } from "../socket-budget.js";
-import { Arrival, type ConnectionTarget } from "./arrival.js";
-import { misdirectionOf, type TransportFailure } from "./failures.js";
-import type { BoundAddress, PortName, PortSharing, PortUse } from "./sharing.js";
-import type { TlsService } from "./tls-service.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { TRANSPORT_ERRORS } from "../../base/connection-errors.ts";
+import { FatalError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { type Clock, systemClock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { listenOnSecondLoopback } from "../../base/runtime/loopback.ts";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.ts";
+import { plainHost } from "../../config/hosts.ts";
+import { inNetworks } from "../../config/networks.ts";
+import type { ClientEvents } from "../../services/overview/clients/events.ts";
+import type { SocketBudget } from "../socket-budget.ts";
+import { Arrival, type ConnectionTarget } from "./arrival.ts";
+import { misdirectionOf, type TransportFailure } from "./failures.ts";
+import type { BoundAddress, PortName, PortSharing, PortUse } from "./sharing.ts";
+import type { TlsService } from "./tls-service.ts";
 
 /**
  * The listening options that the MQTT and HTTP servers have in common, such as TLS and the PROXY protocol.

@@ -12,15 +12,15 @@ import {
   type TLSSocket,
   type TlsOptions,
 } from "node:tls";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import { noteCertificate } from "../../services/security/client-certificate.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import { noteCertificate } from "../../services/security/client-certificate.ts";
 import type {
   ServedCertificate,
   ServedCertificateOptions,
-} from "../../services/security/served-certificate.js";
-import { AdaptiveLifo } from "./adaptive-lifo.js";
+} from "../../services/security/served-certificate.ts";
+import { AdaptiveLifo } from "./adaptive-lifo.ts";
 
 export interface HandshakeListener {
   secured(socket: TLSSocket): void;

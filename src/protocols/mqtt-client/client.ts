@@ -5,13 +5,13 @@
  */
 import type { Duplex } from "node:stream";
 import { generate, type IConnectPacket, type Packet, type Parser, parser, writeToStream } from "mqtt-packet";
-import { limits } from "../../base/limits/limits.js";
-import { publishBytesMax } from "../mqtt/packets/fixed-header.js";
-import { Framer } from "../mqtt/packets/framer.js";
-import { variableInteger } from "../mqtt/packets/packet-writer.js";
-import { LEVEL_5, PacketType, packetType } from "../mqtt/packets/protocol.js";
-import { Reason } from "../mqtt/packets/reason-codes.js";
-import { decodeClientPublish, type Publish, pubackOf } from "./publish.js";
+import { limits } from "../../base/limits/limits.ts";
+import { publishBytesMax } from "../mqtt/packets/fixed-header.ts";
+import { Framer } from "../mqtt/packets/framer.ts";
+import { variableInteger } from "../mqtt/packets/packet-writer.ts";
+import { LEVEL_5, PacketType, packetType } from "../mqtt/packets/protocol.ts";
+import { Reason } from "../mqtt/packets/reason-codes.ts";
+import { decodeClientPublish, type Publish, pubackOf } from "./publish.ts";
 
 // Disable the number cache of `mqtt-packet`, which would allocate 65,536 buffers.
 writeToStream.cacheNumbers = false;

@@ -3,9 +3,9 @@
  * code, because `mqtt-packet` would group user properties by name, lose a repeated empty one, and dominate
  * the time needed to transfer a backlog.
  */
-import { limits } from "../../base/limits/limits.js";
-import { type PublishPacket, readPublish } from "../mqtt/packets/publish.js";
-import { PacketRefused } from "../mqtt/packets/refusal.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type PublishPacket, readPublish } from "../mqtt/packets/publish.ts";
+import { PacketRefused } from "../mqtt/packets/refusal.ts";
 
 export interface MqttClientMessage {
   readonly topic: string;

@@ -2,27 +2,27 @@
  * Checks the credentials in CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the user's permissions and quotas.
  */
 
-import type { Identity } from "../../base/access/model.js";
-import type { Permissions } from "../../base/access/permissions.js";
-import { denialReason } from "../../base/access/refusal-cause.js";
-import { ERROR_CODES, JangadaError } from "../../base/errors.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import { isTopicName } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.js";
-import { needsNoName } from "../../services/security/authenticator.js";
-import type { Credentials } from "../../services/security/credentials.js";
-import type { Gate } from "../../services/security/gate.js";
-import { awaitsFirstUser, NO_PROXIES, NO_USERS, refusesProxied } from "../../services/security/open-node.js";
-import type { UserAccount } from "../../services/security/usage.js";
-import type { Will } from "../../state-machine/command.js";
-import { nodeOfWorker } from "../../state-machine/effects.js";
-import { type Connection, Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
-import { DELAYED_PREFIX } from "./delayed-topic.js";
-import type { ConnectPacket } from "./packets/connect.js";
-import { PacketRefused } from "./packets/refusal.js";
-import { logRefused } from "./refusal-notices.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Permissions } from "../../base/access/permissions.ts";
+import { denialReason } from "../../base/access/refusal-cause.ts";
+import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { isTopicName } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.ts";
+import { needsNoName } from "../../services/security/authenticator.ts";
+import type { Credentials } from "../../services/security/credentials.ts";
+import type { Gate } from "../../services/security/gate.ts";
+import { awaitsFirstUser, NO_PROXIES, NO_USERS, refusesProxied } from "../../services/security/open-node.ts";
+import type { UserAccount } from "../../services/security/usage.ts";
+import type { Will } from "../../state-machine/command.ts";
+import { nodeOfWorker } from "../../state-machine/effects.ts";
+import { type Connection, Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
+import { DELAYED_PREFIX } from "./delayed-topic.ts";
+import type { ConnectPacket } from "./packets/connect.ts";
+import { PacketRefused } from "./packets/refusal.ts";
+import { logRefused } from "./refusal-notices.ts";
 
 /**
  * Authenticates a CONNECT, and then calls `onAuthenticated` or rejects the connection. If the check is

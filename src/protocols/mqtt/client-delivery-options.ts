@@ -2,15 +2,15 @@
  * Presents a `Client` to message delivery. It reads the values from the client, because a copy of them would
  * take 200 bytes for each subscriber.
  */
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { ClientAccess } from "./authentication.js";
-import type { Connection } from "./connection.js";
-import type { ClientSession, DeliveryContext, DeliveryOptions } from "./delivery/context.js";
-import type { PublisherStamps } from "./delivery/publisher-stamps.js";
-import type { ProtocolLevel } from "./packets/protocol.js";
-import { reportTooLarge } from "./refusal-notices.js";
-import type { SubscribingClient } from "./subscriptions.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { ClientAccess } from "./authentication.ts";
+import type { Connection } from "./connection.ts";
+import type { ClientSession, DeliveryContext, DeliveryOptions } from "./delivery/context.ts";
+import type { PublisherStamps } from "./delivery/publisher-stamps.ts";
+import type { ProtocolLevel } from "./packets/protocol.ts";
+import { reportTooLarge } from "./refusal-notices.ts";
+import type { SubscribingClient } from "./subscriptions.ts";
 
 interface ReceivingClient extends SubscribingClient {
   sent(messages: number, bytes: number): void;

@@ -2,39 +2,39 @@
  * A connected MQTT client, from CONNACK until its connection closes. It dispatches incoming packets and owns
  * the components that handle them. State that outlives the connection is in the replicated session.
  */
-import type { CertificateId } from "../../base/access/model.js";
-import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
-import type { ConnectionBacklog } from "../../services/overview/statistics/lags.js";
-import type { Meter } from "../../services/overview/statistics/meters.js";
-import { hasRates } from "../../services/security/usage.js";
-import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import type { DisplacedReason } from "../../state-machine/effects.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { DisconnectReason } from "../connection-log.js";
-import type { ClientView, ConnectedClient } from "../protocol-server.js";
-import type { ClientAccess } from "./authentication.js";
-import { ClientDeliveryOptions } from "./client-delivery-options.js";
-import { type Connection, type PacketHandler, Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
-import type { ClientSession } from "./delivery/context.js";
-import { MqttDelivery } from "./delivery/delivery.js";
-import { announcedReasons, departureOf, watchTakeover } from "./departure.js";
-import { Intake, type IntakeClient } from "./intake.js";
-import { KeepAlive, type KeepAliveClient } from "./keep-alive.js";
-import { type PacedClient, Pacer } from "./pacer.js";
-import { decodeAck } from "./packets/acknowledgement.js";
-import { type ConnectFields, protocolOf } from "./packets/connect.js";
-import { decodeDisconnect } from "./packets/disconnect.js";
-import { bodyBytesToBuffer, checkLength, firstByteOf31 } from "./packets/fixed-header.js";
-import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/protocol.js";
-import { Reason } from "./packets/reason-codes.js";
-import { type MqttRefusal, type MqttRefusalCode, PacketRefused } from "./packets/refusal.js";
-import { MqttPublisher, type PublishingClient } from "./publisher.js";
-import { handleAuth } from "./reauthentication.js";
-import { refusalDisconnect, reportDiscarded } from "./refusal-notices.js";
-import { handleSubscribe } from "./subscribing.js";
-import { fullFilterOf, handleUnsubscribe, type SubscribingClient, Subscriptions } from "./subscriptions.js";
+import type { CertificateId } from "../../base/access/model.ts";
+import type { MqttFacts } from "../../services/overview/clients/own-clients.ts";
+import type { ConnectionBacklog } from "../../services/overview/statistics/lags.ts";
+import type { Meter } from "../../services/overview/statistics/meters.ts";
+import { hasRates } from "../../services/security/usage.ts";
+import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import type { DisplacedReason } from "../../state-machine/effects.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { DisconnectReason } from "../connection-log.ts";
+import type { ClientView, ConnectedClient } from "../protocol-server.ts";
+import type { ClientAccess } from "./authentication.ts";
+import { ClientDeliveryOptions } from "./client-delivery-options.ts";
+import { type Connection, type PacketHandler, Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
+import type { ClientSession } from "./delivery/context.ts";
+import { MqttDelivery } from "./delivery/delivery.ts";
+import { announcedReasons, departureOf, watchTakeover } from "./departure.ts";
+import { Intake, type IntakeClient } from "./intake.ts";
+import { KeepAlive, type KeepAliveClient } from "./keep-alive.ts";
+import { type PacedClient, Pacer } from "./pacer.ts";
+import { decodeAck } from "./packets/acknowledgement.ts";
+import { type ConnectFields, protocolOf } from "./packets/connect.ts";
+import { decodeDisconnect } from "./packets/disconnect.ts";
+import { bodyBytesToBuffer, checkLength, firstByteOf31 } from "./packets/fixed-header.ts";
+import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/protocol.ts";
+import { Reason } from "./packets/reason-codes.ts";
+import { type MqttRefusal, type MqttRefusalCode, PacketRefused } from "./packets/refusal.ts";
+import { MqttPublisher, type PublishingClient } from "./publisher.ts";
+import { handleAuth } from "./reauthentication.ts";
+import { refusalDisconnect, reportDiscarded } from "./refusal-notices.ts";
+import { handleSubscribe } from "./subscribing.ts";
+import { fullFilterOf, handleUnsubscribe, type SubscribingClient, Subscriptions } from "./subscriptions.ts";
 
 /**
  * The server context plus the registry of connected clients. A client's components receive only the

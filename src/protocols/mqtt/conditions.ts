@@ -3,14 +3,14 @@
  * (compare-and-swap), or requests the versions of retained messages.
  */
 
-import { invalid, JangadaError } from "../../base/errors.js";
-import type { VersionCondition } from "../../state-machine/command.js";
-import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
-import { EMPTY_LOCK, isGuardName, ownNameOf, parseVersionCondition } from "../version-rules.js";
-import type { ConnectPacket } from "./packets/connect.js";
-import type { MessageFault, PublishPacket } from "./packets/publish.js";
-import { PacketRefused } from "./packets/refusal.js";
-import { named, ownProperties } from "./user-properties.js";
+import { invalid, JangadaError } from "../../base/errors.ts";
+import type { VersionCondition } from "../../state-machine/command.ts";
+import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.ts";
+import { EMPTY_LOCK, isGuardName, ownNameOf, parseVersionCondition } from "../version-rules.ts";
+import type { ConnectPacket } from "./packets/connect.ts";
+import type { MessageFault, PublishPacket } from "./packets/publish.ts";
+import { PacketRefused } from "./packets/refusal.ts";
+import { named, ownProperties } from "./user-properties.ts";
 
 /**
  * A quick test of whether a message's undecoded properties may contain a compare-and-swap condition, such as

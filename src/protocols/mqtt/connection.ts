@@ -5,29 +5,29 @@
 
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { beginPiece, notePiece } from "../../../common/job-notes.js";
-import { FatalError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
-import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget.js";
-import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.js";
-import type { Channel, LayeredStream } from "../listen/channel.js";
-import { SendQueue, type SendQueueOptions } from "../send-queue.js";
-import { SMALL_TRANSFER_BYTES } from "../transfer-queue.js";
-import { type FrameHandler, Framer } from "./packets/framer.js";
-import { PacketType, packetType } from "./packets/protocol.js";
-import type { Reason } from "./packets/reason-codes.js";
+import { beginPiece, notePiece } from "../../../common/job-notes.ts";
+import { FatalError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.ts";
+import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget.ts";
+import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.ts";
+import type { Channel, LayeredStream } from "../listen/channel.ts";
+import { SendQueue, type SendQueueOptions } from "../send-queue.ts";
+import { SMALL_TRANSFER_BYTES } from "../transfer-queue.ts";
+import { type FrameHandler, Framer } from "./packets/framer.ts";
+import { PacketType, packetType } from "./packets/protocol.ts";
+import type { Reason } from "./packets/reason-codes.ts";
 import {
   type MqttRefusal,
   type MqttRefusalCode,
   PacketRefused,
   preferredReasonOf,
-} from "./packets/refusal.js";
-import type { ReplyFlusher } from "./reply-flusher.js";
-import { forwardEvents, type StreamListener } from "./stream-events.js";
-import type { Traffic } from "./sys/sys-topics.js";
+} from "./packets/refusal.ts";
+import type { ReplyFlusher } from "./reply-flusher.ts";
+import { forwardEvents, type StreamListener } from "./stream-events.ts";
+import type { Traffic } from "./sys/sys-topics.ts";
 
 /**
  * While at least this many bytes of a packet are still missing, each received chunk resets the keep-alive

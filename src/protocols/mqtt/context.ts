@@ -1,31 +1,31 @@
 /** The options and the state that all connections of one MQTT server share. */
 
-import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
-import type { Random } from "../../base/runtime/random.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { NodeLinks } from "../../replica/peers/node-query.js";
-import type { Meters } from "../../services/overview/statistics/meters.js";
-import type { PresenceService } from "../../services/presences.js";
-import type { ReplyParts } from "../../services/requests/replies.js";
-import type { Gate } from "../../services/security/gate.js";
-import type { BufferBudget } from "../buffer-budget.js";
-import type { ConnectionLog } from "../connection-log.js";
-import type { TransportOptions } from "../listen/ports.js";
-import type { SocketBudget } from "../socket-budget.js";
-import type { TransferQueue } from "../transfer-queue.js";
-import type { ConnectionContext } from "./connection.js";
-import type { DelayKeyGenerator } from "./delayed-topic.js";
-import type { DeliveryContext } from "./delivery/context.js";
-import type { HistorySearches } from "./history-searches.js";
-import type { KeepAliveTimer } from "./keep-alive.js";
-import type { TopicCache } from "./packets/topic-cache.js";
-import type { PendingFilters } from "./pending-filters.js";
-import type { RefusedConnects } from "./refusal-notices.js";
-import type { SessionCloser, TimedOutOpens } from "./session-closer.js";
-import type { SysBoard } from "./sys/sys-board.js";
+import type { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.ts";
+import type { Random } from "../../base/runtime/random.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { NodeLinks } from "../../replica/peers/node-query.ts";
+import type { Meters } from "../../services/overview/statistics/meters.ts";
+import type { PresenceService } from "../../services/presences.ts";
+import type { ReplyParts } from "../../services/requests/replies.ts";
+import type { Gate } from "../../services/security/gate.ts";
+import type { BufferBudget } from "../buffer-budget.ts";
+import type { ConnectionLog } from "../connection-log.ts";
+import type { TransportOptions } from "../listen/ports.ts";
+import type { SocketBudget } from "../socket-budget.ts";
+import type { TransferQueue } from "../transfer-queue.ts";
+import type { ConnectionContext } from "./connection.ts";
+import type { DelayKeyGenerator } from "./delayed-topic.ts";
+import type { DeliveryContext } from "./delivery/context.ts";
+import type { HistorySearches } from "./history-searches.ts";
+import type { KeepAliveTimer } from "./keep-alive.ts";
+import type { TopicCache } from "./packets/topic-cache.ts";
+import type { PendingFilters } from "./pending-filters.ts";
+import type { RefusedConnects } from "./refusal-notices.ts";
+import type { SessionCloser, TimedOutOpens } from "./session-closer.ts";
+import type { SysBoard } from "./sys/sys-board.ts";
 
 export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "cluster" | "requestHolders"> {
   readonly broker: NodeBroker;

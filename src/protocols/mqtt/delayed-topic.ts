@@ -3,11 +3,11 @@
  * delay.
  */
 
-import type { Warn } from "../../../common/units.js";
-import { ERROR_CODES, invalid, JangadaError } from "../../base/errors.js";
-import type { Random } from "../../base/runtime/random.js";
-import { isTopicName } from "../../base/topic-names/topic-name.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
+import type { Warn } from "../../../common/units.ts";
+import { ERROR_CODES, invalid, JangadaError } from "../../base/errors.ts";
+import type { Random } from "../../base/runtime/random.ts";
+import { isTopicName } from "../../base/topic-names/topic-name.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
 import {
   DELAY_RULE,
   type DelayTiming,
@@ -16,8 +16,8 @@ import {
   KEY_RULE,
   scheduleOf,
   timingAt,
-} from "../delay-rules.js";
-import type { MessageFault } from "./packets/publish.js";
+} from "../delay-rules.ts";
+import type { MessageFault } from "./packets/publish.ts";
 
 export const DELAYED_PREFIX = "$delayed/";
 const KEY_PROPERTY = "jangada-key";

@@ -1,12 +1,12 @@
 /** Records why an MQTT connection has ended, for the log, the client report and `$clients/`. */
-import { limits } from "../../base/limits/limits.js";
-import type { StateQueries } from "../../replica/broker.js";
-import type { ClientEvents } from "../../services/overview/clients/events.js";
-import type { CloseSessionCommand } from "../../state-machine/command.js";
-import { DISCONNECTED, type DisconnectReason } from "../connection-log.js";
-import type { Connection } from "./connection.js";
-import type { DisconnectPacket } from "./packets/disconnect.js";
-import { Reason } from "./packets/reason-codes.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { StateQueries } from "../../replica/broker.ts";
+import type { ClientEvents } from "../../services/overview/clients/events.ts";
+import type { CloseSessionCommand } from "../../state-machine/command.ts";
+import { DISCONNECTED, type DisconnectReason } from "../connection-log.ts";
+import type { Connection } from "./connection.ts";
+import type { DisconnectPacket } from "./packets/disconnect.ts";
+import { Reason } from "./packets/reason-codes.ts";
 
 /** Returns the disconnect reason of a client that has sent this DISCONNECT. */
 export function departureOf({ reason, reasonString }: DisconnectPacket): DisconnectReason {

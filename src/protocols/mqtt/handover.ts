@@ -6,10 +6,10 @@
  * The wait usually takes one commit. It also ends if the other process is declared down or takes too long, so that a
  * faulty node cannot block a client that has left it.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { isSameOwner } from "../../state-machine/effects.js";
-import type { PublishingClient } from "./publisher.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { isSameOwner } from "../../state-machine/effects.ts";
+import type { PublishingClient } from "./publisher.ts";
 
 /** The interval between two checks of the replicated state doubles from the first value up to the second. */
 const CHECK_MS_MIN = 2;

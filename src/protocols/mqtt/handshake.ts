@@ -4,17 +4,17 @@
  * CONNECT, wait until the cluster has committed the session.
  */
 
-import type { Identity } from "../../base/access/model.js";
-import { denialReason } from "../../base/access/refusal-cause.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { givenBounds } from "../../base/runtime/given-memory.js";
-import type { PresenceRequest } from "../../services/presences.js";
-import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
-import type { CommandResult, Opened } from "../../state-machine/effects.js";
-import type { Draft, OpenSessionCommand } from "../../state-machine/sessions/commands.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { DisconnectReason } from "../connection-log.js";
+import type { Identity } from "../../base/access/model.ts";
+import { denialReason } from "../../base/access/refusal-cause.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { givenBounds } from "../../base/runtime/given-memory.ts";
+import type { PresenceRequest } from "../../services/presences.ts";
+import { tooManyAuthentications } from "../../services/security/authentication-queue.ts";
+import type { CommandResult, Opened } from "../../state-machine/effects.ts";
+import type { Draft, OpenSessionCommand } from "../../state-machine/sessions/commands.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { DisconnectReason } from "../connection-log.ts";
 import {
   admit,
   allowedWill,
@@ -23,12 +23,12 @@ import {
   causeOfFailedAuthentication,
   logDroppedWill,
   withQuotaUsage,
-} from "./authentication.js";
-import { Client, type ClientContext } from "./client.js";
-import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
-import { type Connection, type PacketHandler, Pause } from "./connection.js";
-import { lostMessages } from "./delivery/lost.js";
-import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
+} from "./authentication.ts";
+import { Client, type ClientContext } from "./client.ts";
+import { assertUnconditionalWill, wantsVersions } from "./conditions.ts";
+import { type Connection, type PacketHandler, Pause } from "./connection.ts";
+import { lostMessages } from "./delivery/lost.ts";
+import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.ts";
 import {
   type ConnectPacket,
   decodeConnect,
@@ -37,15 +37,15 @@ import {
   peekClientId,
   protocolOf,
   readLevel,
-} from "./packets/connect.js";
-import { checkHeader, checkLength, firstByteOf31, PACKET_BYTES_MAX } from "./packets/fixed-header.js";
-import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
-import { Reason } from "./packets/reason-codes.js";
-import { type MqttRefusal, PacketRefused } from "./packets/refusal.js";
-import { presenceIn } from "./presence.js";
-import { assertKnownMethod } from "./reauthentication.js";
-import { refusalConnack } from "./refusal-notices.js";
-import { isSysFilter } from "./sys/sys-board.js";
+} from "./packets/connect.ts";
+import { checkHeader, checkLength, firstByteOf31, PACKET_BYTES_MAX } from "./packets/fixed-header.ts";
+import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.ts";
+import { Reason } from "./packets/reason-codes.ts";
+import { type MqttRefusal, PacketRefused } from "./packets/refusal.ts";
+import { presenceIn } from "./presence.ts";
+import { assertKnownMethod } from "./reauthentication.ts";
+import { refusalConnack } from "./refusal-notices.ts";
+import { isSysFilter } from "./sys/sys-board.ts";
 
 /** The number of random characters after "jangada-" in a server-assigned client id. */
 const ASSIGNED_ID_CHARACTERS = 20;

@@ -3,16 +3,16 @@
  * and builds the SUBACK properties that report the result.
  */
 
-import type { Warn } from "../../../common/units.js";
-import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import { FilterSet } from "../../topics/filter-set.js";
-import { findReplayStart, type ReplayWindow, sinceOf } from "../replay-rules.js";
-import type { SubackDetails } from "./packets/subscribe.js";
-import type { SubscribingClient } from "./subscriptions.js";
-import { isSysFilter } from "./sys/sys-board.js";
-import { named, ownProperties } from "./user-properties.js";
+import type { Warn } from "../../../common/units.ts";
+import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import { FilterSet } from "../../topics/filter-set.ts";
+import { findReplayStart, type ReplayWindow, sinceOf } from "../replay-rules.ts";
+import type { SubackDetails } from "./packets/subscribe.ts";
+import type { SubscribingClient } from "./subscriptions.ts";
+import { isSysFilter } from "./sys/sys-board.ts";
+import { named, ownProperties } from "./user-properties.ts";
 
 interface Failure {
   readonly code: ErrorCode;

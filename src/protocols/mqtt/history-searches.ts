@@ -2,7 +2,7 @@
  * Limits how many searches for "the last N messages" each user may run at once. They are expensive, because
  * they read all N messages. Further searches wait in a queue, which holds at most one per connection.
  */
-import { FairQueue } from "../../../common/fair-queue.js";
+import { FairQueue } from "../../../common/fair-queue.ts";
 
 /**
  * The maximum number of messages for which a history search counts as short. Short searches have their own

@@ -1,9 +1,9 @@
 /** Pauses an MQTT connection whose next publish has to wait for its turn, or whose large packet has to wait for memory. */
-import { workOf } from "../../replica/scheduling/work.js";
-import { Sender } from "../../replica/scheduling/write-scheduler.js";
-import { Transfer, type TransferOwner } from "../transfer-queue.js";
-import { type Connection, Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
+import { workOf } from "../../replica/scheduling/work.ts";
+import { Sender } from "../../replica/scheduling/write-scheduler.ts";
+import { Transfer, type TransferOwner } from "../transfer-queue.ts";
+import { type Connection, Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
 
 /** The part of a `Client` that its intake uses. */
 export interface IntakeClient {

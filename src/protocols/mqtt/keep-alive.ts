@@ -3,8 +3,8 @@
  * connections share one timer. A client's next check is rescheduled only when it is due, so a packet only has
  * to update a timestamp.
  */
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { Heap } from "../../state-machine/heap.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { Heap } from "../../state-machine/heap.ts";
 
 /** The multiple of its keep-alive interval for which a client may be silent. */
 const GRACE = 1.5;

@@ -1,12 +1,12 @@
 /** Parses a SUBSCRIBE's request for latest-value delivery, given in the user property `jangada-latest`. */
 
-import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import { latestMsOf } from "../latest-rules.js";
-import type { SubackDetails } from "./packets/subscribe.js";
-import type { SubscribingClient } from "./subscriptions.js";
-import { isSysFilter } from "./sys/sys-board.js";
-import { named, ownProperties } from "./user-properties.js";
+import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import { latestMsOf } from "../latest-rules.ts";
+import type { SubackDetails } from "./packets/subscribe.ts";
+import type { SubscribingClient } from "./subscriptions.ts";
+import { isSysFilter } from "./sys/sys-board.ts";
+import { named, ownProperties } from "./user-properties.ts";
 
 /** The maximum number of different intervals on one connection. Each has its own timer and cursor. */
 const INTERVALS_MAX = 8;

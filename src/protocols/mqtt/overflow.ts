@@ -3,9 +3,9 @@
  * socket. Reading then pauses, because a flood would otherwise use the CPU time of other users' clients. It also does
  * while the user's overdraft is used up, so that reconnecting does not avoid the pauses.
  */
-import { Pause } from "./connection.js";
-import type { PublishingClient } from "./publisher.js";
-import { reportDiscarded } from "./refusal-notices.js";
+import { Pause } from "./connection.ts";
+import type { PublishingClient } from "./publisher.ts";
+import { reportDiscarded } from "./refusal-notices.ts";
 
 /** The pause after a read is this many times as long as the read took. It stays short, so that pings are still read. */
 const PAUSE_FACTOR = 19;

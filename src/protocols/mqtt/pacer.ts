@@ -9,14 +9,14 @@
  *    process, its publishes wait for them (handover.ts).
  * 4. What does not fit into the overdraft is dropped and reported, so that reconnecting does not evade the limit.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { Pause } from "./connection.js";
-import { Handover } from "./handover.js";
-import { Overflow } from "./overflow.js";
-import { LEVEL_5, qosBits } from "./packets/protocol.js";
-import type { DeferredPublish, Handling, MqttPublisher, PublishingClient } from "./publisher.js";
-import { reportDiscarded } from "./refusal-notices.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { Pause } from "./connection.ts";
+import { Handover } from "./handover.ts";
+import { Overflow } from "./overflow.ts";
+import { LEVEL_5, qosBits } from "./packets/protocol.ts";
+import type { DeferredPublish, Handling, MqttPublisher, PublishingClient } from "./publisher.ts";
+import { reportDiscarded } from "./refusal-notices.ts";
 
 interface Queued {
   readonly publish: DeferredPublish;

@@ -3,8 +3,8 @@
  * handling. Further packets wait without being decoded. Limiting packet bytes would not be enough, because a
  * three-byte filter takes a few hundred bytes of memory once decoded.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 
 export class PendingFilters {
   readonly #clock: Clock;

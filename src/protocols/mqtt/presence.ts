@@ -1,12 +1,12 @@
 /**
  * Parses an MQTT 5 client's request for a presence, a retained message that lasts as long as its connection.
  */
-import { JangadaError } from "../../base/errors.js";
-import type { PresenceRequest } from "../../services/presences.js";
-import { presenceOf } from "../presence-rules.js";
-import type { ConnectPacket } from "./packets/connect.js";
-import { PacketRefused } from "./packets/refusal.js";
-import { named, ownProperties } from "./user-properties.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { PresenceRequest } from "../../services/presences.ts";
+import { presenceOf } from "../presence-rules.ts";
+import type { ConnectPacket } from "./packets/connect.ts";
+import { PacketRefused } from "./packets/refusal.ts";
+import { named, ownProperties } from "./user-properties.ts";
 
 /**
  * Returns the presence request in a CONNECT's user properties, or `null` if there is none. Throws

@@ -3,16 +3,16 @@
  * Acknowledgements are sent in order of arrival (MQTT-4.6.0-2 to 4.6.0-4), and all that result from one log
  * entry share one write.
  */
-import type { CommandResult, Failed } from "../../state-machine/effects.js";
+import type { CommandResult, Failed } from "../../state-machine/effects.ts";
 import {
   ACK_BYTES_MAX,
   ACK_BYTES_MIN,
   type AckType,
   encodeAckWithProperties,
   writeAck,
-} from "./packets/acknowledgement.js";
-import { PacketType, type ProtocolLevel } from "./packets/protocol.js";
-import { Reason } from "./packets/reason-codes.js";
+} from "./packets/acknowledgement.ts";
+import { PacketType, type ProtocolLevel } from "./packets/protocol.ts";
+import { Reason } from "./packets/reason-codes.ts";
 
 /** The details of a received message that are needed to reject and log it. */
 export interface ReceivedMessage {

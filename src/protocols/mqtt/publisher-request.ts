@@ -1,11 +1,11 @@
 /** Parses a SUBSCRIBE's request for the publishers of messages, given in the user property `jangada-publisher`. */
 
-import type { Permissions } from "../../base/access/permissions.js";
-import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
-import { switchOf } from "../../config/kinds.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import type { SubackDetails } from "./packets/subscribe.js";
-import { named, ownProperties } from "./user-properties.js";
+import type { Permissions } from "../../base/access/permissions.ts";
+import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.ts";
+import { switchOf } from "../../config/kinds.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import type { SubackDetails } from "./packets/subscribe.ts";
+import { named, ownProperties } from "./user-properties.ts";
 
 const NOT_PERMITTED: Failure = {
   code: "not_authorized",

@@ -4,30 +4,30 @@
  * connection (MQTT 5.0, 4.13.2) only if the client has to resend it.
  */
 
-import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
-import { ERROR_CODES, JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import type { WhenInvalid } from "../../replica/broker.js";
-import { submitReply } from "../../services/requests/replies.js";
-import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { createMessage, type OutgoingMessage } from "../../state-machine/message.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import { assertWithinLifetime } from "../delay-lifetime.js";
-import { DELAYS_FORBIDDEN, type DelayTiming } from "../delay-rules.js";
-import type { ClientAccess } from "./authentication.js";
-import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
-import { type Connection, Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
-import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
-import type { ClientSession } from "./delivery/context.js";
-import { VERSION_PROPERTY } from "./delivery/stamp.js";
-import { type AckType, encodeAck } from "./packets/acknowledgement.js";
-import type { ConnectFields } from "./packets/connect.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.js";
-import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.js";
-import { Reason } from "./packets/reason-codes.js";
+import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
+import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { isReplyTopic } from "../../base/topic-names/topic-name.ts";
+import type { WhenInvalid } from "../../replica/broker.ts";
+import { submitReply } from "../../services/requests/replies.ts";
+import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { createMessage, type OutgoingMessage } from "../../state-machine/message.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import { assertWithinLifetime } from "../delay-lifetime.ts";
+import { DELAYS_FORBIDDEN, type DelayTiming } from "../delay-rules.ts";
+import type { ClientAccess } from "./authentication.ts";
+import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.ts";
+import { type Connection, Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
+import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.ts";
+import type { ClientSession } from "./delivery/context.ts";
+import { VERSION_PROPERTY } from "./delivery/stamp.ts";
+import { type AckType, encodeAck } from "./packets/acknowledgement.ts";
+import type { ConnectFields } from "./packets/connect.ts";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.ts";
+import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.ts";
+import { Reason } from "./packets/reason-codes.ts";
 import {
   isRecoverable,
   isTransient,
@@ -35,16 +35,16 @@ import {
   type MqttRefusalCode,
   PacketRefused,
   reasonFor,
-} from "./packets/refusal.js";
+} from "./packets/refusal.ts";
 import {
   type PublishAck,
   PublishWindow,
   type PublishWindowOwner,
   type ReceivedMessage,
   type Rejection,
-} from "./publish-window.js";
-import { clientWarningLogger, logRefused } from "./refusal-notices.js";
-import { Resends } from "./resends.js";
+} from "./publish-window.ts";
+import { clientWarningLogger, logRefused } from "./refusal-notices.ts";
+import { Resends } from "./resends.ts";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const DENIED: MessageFault = { code: "not_authorized", detail: DENY_RULE_APPLIES };

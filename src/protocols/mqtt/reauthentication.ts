@@ -2,18 +2,18 @@
  * Renews the token of a live connection (MQTT 5.0, 4.12.1). Reading pauses until the cluster has committed the new
  * identity, so every packet after the AUTH is checked with the new permissions. Delivery goes on meanwhile.
  */
-import type { Identity } from "../../base/access/model.js";
-import { ERROR_CODES } from "../../base/errors.js";
-import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.js";
-import { authenticate } from "./authentication.js";
-import { Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
-import { AUTH_SUCCESS, decodeAuth, TOKEN_METHOD } from "./packets/auth.js";
-import type { ConnectPacket } from "./packets/connect.js";
-import { protocolError } from "./packets/field-reader.js";
-import { Reason } from "./packets/reason-codes.js";
-import { PacketRefused } from "./packets/refusal.js";
-import type { SubscribingClient } from "./subscriptions.js";
+import type { Identity } from "../../base/access/model.ts";
+import { ERROR_CODES } from "../../base/errors.ts";
+import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.ts";
+import { authenticate } from "./authentication.ts";
+import { Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
+import { AUTH_SUCCESS, decodeAuth, TOKEN_METHOD } from "./packets/auth.ts";
+import type { ConnectPacket } from "./packets/connect.ts";
+import { protocolError } from "./packets/field-reader.ts";
+import { Reason } from "./packets/reason-codes.ts";
+import { PacketRefused } from "./packets/refusal.ts";
+import type { SubscribingClient } from "./subscriptions.ts";
 
 interface RenewingClient extends SubscribingClient {
   /** Applies the connection's new permissions to its subscriptions. */

@@ -4,21 +4,21 @@
  * cause.
  */
 
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Warn } from "../../../common/units.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
-import { withoutReplySecret } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { ClientEvents } from "../../services/overview/clients/events.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { Connection } from "./connection.js";
-import { encodeConnack } from "./packets/connack.js";
-import type { ConnectFields, ConnectPacket } from "./packets/connect.js";
-import { encodeDisconnect } from "./packets/disconnect.js";
-import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.js";
-import { Reason } from "./packets/reason-codes.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import type { Warn } from "../../../common/units.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.ts";
+import { withoutReplySecret } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { ClientEvents } from "../../services/overview/clients/events.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { Connection } from "./connection.ts";
+import { encodeConnack } from "./packets/connack.ts";
+import type { ConnectFields, ConnectPacket } from "./packets/connect.ts";
+import { encodeDisconnect } from "./packets/disconnect.ts";
+import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.ts";
+import { Reason } from "./packets/reason-codes.ts";
 import {
   allowedReason,
   type MqttRefusal,
@@ -26,7 +26,7 @@ import {
   preferredReasonOf,
   REFUSALS,
   reasonFor,
-} from "./packets/refusal.js";
+} from "./packets/refusal.ts";
 
 /** The prefix that marks the MQTT address that a node advertises to its peers as a TLS port. */
 export const TLS_MARK = "mqtts://";

@@ -7,10 +7,10 @@
  * that has restarted, and a loss is worse than a duplicate.
  */
 import { createHash } from "node:crypto";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { PublishCommand } from "../../state-machine/command.js";
-import type { ClientSession } from "./delivery/context.js";
-import type { PublishPacket } from "./packets/publish.js";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { PublishCommand } from "../../state-machine/command.ts";
+import type { ClientSession } from "./delivery/context.ts";
+import type { PublishPacket } from "./packets/publish.ts";
 
 export class Resends {
   readonly #session: ClientSession;

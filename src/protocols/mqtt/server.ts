@@ -5,34 +5,34 @@
 
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { ERROR_CODES } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { joinPeer } from "../../config/peer-address.js";
-import type { SessionListener } from "../../replica/broker.js";
-import { ConnectionLog } from "../connection-log.js";
-import { type ConnectionRateLimiters, createConnectionRateLimiters } from "../listen/admission.js";
-import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
-import { Ports } from "../listen/ports.js";
-import type { ConnectedClient, ProtocolServer } from "../protocol-server.js";
-import { type ClientContext, ClientRegistry } from "./client.js";
-import { Connection } from "./connection.js";
-import type { MqttServerOptions, ServerContext } from "./context.js";
-import { DelayKeyGenerator } from "./delayed-topic.js";
-import { createDeliveryContext } from "./delivery/context.js";
-import { type ChunkListener, Handshake, PendingConnects } from "./handshake.js";
-import { HistorySearches } from "./history-searches.js";
-import { KeepAliveTimer } from "./keep-alive.js";
-import { TopicCache } from "./packets/topic-cache.js";
-import { PendingFilters } from "./pending-filters.js";
-import { RefusedConnects } from "./refusal-notices.js";
-import { ReplyFlusher } from "./reply-flusher.js";
-import { SessionCloser, TimedOutOpens } from "./session-closer.js";
-import { SysBoard } from "./sys/sys-board.js";
-import { sysSourceOf } from "./sys/sys-source.js";
-import { Traffic } from "./sys/sys-topics.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { ERROR_CODES } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { joinPeer } from "../../config/peer-address.ts";
+import type { SessionListener } from "../../replica/broker.ts";
+import { ConnectionLog } from "../connection-log.ts";
+import { type ConnectionRateLimiters, createConnectionRateLimiters } from "../listen/admission.ts";
+import { type Channel, channelOf, PLAIN } from "../listen/channel.ts";
+import { Ports } from "../listen/ports.ts";
+import type { ConnectedClient, ProtocolServer } from "../protocol-server.ts";
+import { type ClientContext, ClientRegistry } from "./client.ts";
+import { Connection } from "./connection.ts";
+import type { MqttServerOptions, ServerContext } from "./context.ts";
+import { DelayKeyGenerator } from "./delayed-topic.ts";
+import { createDeliveryContext } from "./delivery/context.ts";
+import { type ChunkListener, Handshake, PendingConnects } from "./handshake.ts";
+import { HistorySearches } from "./history-searches.ts";
+import { KeepAliveTimer } from "./keep-alive.ts";
+import { TopicCache } from "./packets/topic-cache.ts";
+import { PendingFilters } from "./pending-filters.ts";
+import { RefusedConnects } from "./refusal-notices.ts";
+import { ReplyFlusher } from "./reply-flusher.ts";
+import { SessionCloser, TimedOutOpens } from "./session-closer.ts";
+import { SysBoard } from "./sys/sys-board.ts";
+import { sysSourceOf } from "./sys/sys-source.ts";
+import { Traffic } from "./sys/sys-topics.ts";
 
-export type { MqttServerOptions } from "./context.js";
+export type { MqttServerOptions } from "./context.ts";
 
 /**
  * The idle time before TCP keep-alive probes start. They detect dead clients that have disabled the MQTT

@@ -4,12 +4,12 @@
  * connection takes the session over.
  */
 
-import type { ErrorCode } from "../../base/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { CloseSessionCommand } from "../../state-machine/command.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
+import type { ErrorCode } from "../../base/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { CloseSessionCommand } from "../../state-machine/command.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
 
 /**
  * The errors after which the node stops trying to tell the cluster that a client has disconnected:

@@ -3,28 +3,28 @@
  * filter, and sends SUBACK.
  */
 
-import { isSubscriptionDenied, narrowedBytes } from "../../base/access/permissions.js";
-import { denialReason, NOT_A_WORKER, subscriptionDenialReason } from "../../base/access/refusal-cause.js";
-import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { UserAccount } from "../../services/security/usage.js";
-import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import { type CommandResult, LATE } from "../../state-machine/effects.js";
-import type { Draft, SubscribeCommand } from "../../state-machine/sessions/commands.js";
-import { isNamedWorker, mayJoin } from "../../state-machine/shared-subscriptions/admission.js";
-import type { DisconnectReason } from "../connection-log.js";
-import { Pause } from "./connection.js";
-import type { LocalSubscription } from "./delivery/latest-source.js";
-import { SubscribeHistoryRequest, withRetainedOnce } from "./history-request.js";
-import { SubscribeLatestRequest } from "./latest-request.js";
-import { Reason } from "./packets/reason-codes.js";
-import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
-import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
-import { SubscribePublisherRequest } from "./publisher-request.js";
-import { clientWarningLogger, logRefused } from "./refusal-notices.js";
-import { fullFilterOf, type SubscribingClient, type Subscriptions, wantsRetained } from "./subscriptions.js";
-import { isSysFilter } from "./sys/sys-board.js";
+import { isSubscriptionDenied, narrowedBytes } from "../../base/access/permissions.ts";
+import { denialReason, NOT_A_WORKER, subscriptionDenialReason } from "../../base/access/refusal-cause.ts";
+import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { UserAccount } from "../../services/security/usage.ts";
+import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import { type CommandResult, LATE } from "../../state-machine/effects.ts";
+import type { Draft, SubscribeCommand } from "../../state-machine/sessions/commands.ts";
+import { isNamedWorker, mayJoin } from "../../state-machine/shared-subscriptions/admission.ts";
+import type { DisconnectReason } from "../connection-log.ts";
+import { Pause } from "./connection.ts";
+import type { LocalSubscription } from "./delivery/latest-source.ts";
+import { SubscribeHistoryRequest, withRetainedOnce } from "./history-request.ts";
+import { SubscribeLatestRequest } from "./latest-request.ts";
+import { Reason } from "./packets/reason-codes.ts";
+import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.ts";
+import { decodeSubscribe, encodeSuback } from "./packets/subscribe.ts";
+import { SubscribePublisherRequest } from "./publisher-request.ts";
+import { clientWarningLogger, logRefused } from "./refusal-notices.ts";
+import { fullFilterOf, type SubscribingClient, type Subscriptions, wantsRetained } from "./subscriptions.ts";
+import { isSysFilter } from "./sys/sys-board.ts";
 
 const LIMIT_MESSAGES = {
   too_many_subscriptions:

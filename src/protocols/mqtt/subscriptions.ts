@@ -6,27 +6,27 @@
  * replicated subscriptions, the acknowledgement waits for the commit. Local subscriptions take effect once
  * the current chunk of input is handled.
  */
-import { narrowedBytes, type Permissions } from "../../base/access/permissions.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { SubscriptionOptions } from "../../state-machine/command.js";
-import { LATE } from "../../state-machine/effects.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import { addCount } from "../../topics/filter.js";
-import type { ClientAccess } from "./authentication.js";
-import { type Connection, Pause } from "./connection.js";
-import type { ServerContext } from "./context.js";
-import type { ClientSession } from "./delivery/context.js";
-import type { MqttDelivery } from "./delivery/delivery.js";
-import type { LocalSubscription } from "./delivery/latest-source.js";
-import { PublisherStamps } from "./delivery/publisher-stamps.js";
-import type { RequestedHistory } from "./delivery/retained-source.js";
-import type { ConnectFields } from "./packets/connect.js";
-import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.js";
-import { Reason } from "./packets/reason-codes.js";
-import { isUnanswerable, type MqttRefusalCode, reasonFor } from "./packets/refusal.js";
-import { decodeUnsubscribe, encodeUnsuback, type FilterName } from "./packets/subscribe.js";
-import { isSysFilter } from "./sys/sys-board.js";
+import { narrowedBytes, type Permissions } from "../../base/access/permissions.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { SubscriptionOptions } from "../../state-machine/command.ts";
+import { LATE } from "../../state-machine/effects.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import { addCount } from "../../topics/filter.ts";
+import type { ClientAccess } from "./authentication.ts";
+import { type Connection, Pause } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
+import type { ClientSession } from "./delivery/context.ts";
+import type { MqttDelivery } from "./delivery/delivery.ts";
+import type { LocalSubscription } from "./delivery/latest-source.ts";
+import { PublisherStamps } from "./delivery/publisher-stamps.ts";
+import type { RequestedHistory } from "./delivery/retained-source.ts";
+import type { ConnectFields } from "./packets/connect.ts";
+import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.ts";
+import { Reason } from "./packets/reason-codes.ts";
+import { isUnanswerable, type MqttRefusalCode, reasonFor } from "./packets/refusal.ts";
+import { decodeUnsubscribe, encodeUnsuback, type FilterName } from "./packets/subscribe.ts";
+import { isSysFilter } from "./sys/sys-board.ts";
 
 /** The part of a `Client` that its subscriptions use. */
 export interface SubscribingClient {

@@ -3,9 +3,9 @@
  * standard.
  */
 
-import { invalid } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
+import { invalid } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
 
 export const named = (name: string): string => `the user property jangada-${name}`;
 

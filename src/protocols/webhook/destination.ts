@@ -5,10 +5,10 @@
  */
 import { randomBytes } from "node:crypto";
 import { unescape as percentDecoded } from "node:querystring";
-import { completeAddress, type PresetName, presetOfAddress } from "../../../common/notification-presets.js";
-import { JangadaError } from "../../base/errors.js";
-import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.js";
-import { invalidAddress, presetUrl, telegramChat } from "./preset-address.js";
+import { completeAddress, type PresetName, presetOfAddress } from "../../../common/notification-presets.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.ts";
+import { invalidAddress, presetUrl, telegramChat } from "./preset-address.ts";
 
 /** The format of a webhook's request body: the message's JSON record, or its raw payload. */
 export type BodyForm = "record" | "payload";

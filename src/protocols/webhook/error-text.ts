@@ -2,7 +2,7 @@
  * Extracts what an endpoint says about an error, so that an operator can read it. The text is logged and stored
  * in dead letters, and error responses often echo the request, so the webhook's secrets are masked.
  */
-import { MASK } from "./destination.js";
+import { MASK } from "./destination.ts";
 
 const CHARACTERS_MAX = 200;
 /** The JSON fields in which APIs describe an error, the most specific first. */

@@ -2,7 +2,7 @@
  * Validates the custom headers that an operator adds to a webhook. Their values are secrets, so errors never
  * quote them.
  */
-import { invalid, type JangadaError } from "../../base/errors.js";
+import { invalid, type JangadaError } from "../../base/errors.ts";
 
 export type OwnHeaders = Readonly<Record<string, string>>;
 

@@ -1,10 +1,10 @@
 /** Classifies a webhook's response or network error as a delivery outcome. */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
-import { type Preset, presetOfAddress } from "../../../common/notification-presets.js";
-import type { PushOutcome } from "../../services/consumers/sender.js";
-import { RefusedAddress } from "../dial/addresses.js";
-import { masked } from "./destination.js";
-import { errorTextOf } from "./error-text.js";
+import { type Preset, presetOfAddress } from "../../../common/notification-presets.ts";
+import type { PushOutcome } from "../../services/consumers/sender.ts";
+import { RefusedAddress } from "../dial/addresses.ts";
+import { masked } from "./destination.ts";
+import { errorTextOf } from "./error-text.ts";
 
 const CHECK_CREDENTIALS =
   "; check the credentials in the address, and the secret that the receiver verifies with";

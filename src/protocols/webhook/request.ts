@@ -1,11 +1,11 @@
 /** Builds the HTTP request for a webhook delivery, signed according to Standard Webhooks 1.0.0. */
 import { createHash, createHmac } from "node:crypto";
-import { PRESETS, type Preset } from "../../../common/notification-presets.js";
-import type { Push } from "../../services/consumers/sender.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { PUBLISHER_HEADER, publisherJson } from "../publisher-json.js";
-import { isTraceName, traceHeaders } from "../trace.js";
-import { readDestination, SECRET_PREFIX, secretsOf, type WebhookDestination } from "./destination.js";
+import { PRESETS, type Preset } from "../../../common/notification-presets.ts";
+import type { Push } from "../../services/consumers/sender.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { PUBLISHER_HEADER, publisherJson } from "../publisher-json.ts";
+import { isTraceName, traceHeaders } from "../trace.ts";
+import { readDestination, SECRET_PREFIX, secretsOf, type WebhookDestination } from "./destination.ts";
 
 type Headers = Readonly<Record<string, string | string[]>>;
 

@@ -3,13 +3,13 @@
  * its timeout, however the endpoint behaves.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
-import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
-import { ConnectionAttempt, type ConnectParts } from "../dial/connect.js";
-import { ConnectionPool } from "../dial/pool.js";
-import { readDestination } from "./destination.js";
-import { outcomeOfError, outcomeOfResponse } from "./outcome.js";
-import { type MessageForms, requestOf, type WebhookRequest } from "./request.js";
+import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.ts";
+import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.ts";
+import { ConnectionAttempt, type ConnectParts } from "../dial/connect.ts";
+import { ConnectionPool } from "../dial/pool.ts";
+import { readDestination } from "./destination.ts";
+import { outcomeOfError, outcomeOfResponse } from "./outcome.ts";
+import { type MessageForms, requestOf, type WebhookRequest } from "./request.ts";
 
 export interface SenderParts extends ConnectParts {
   readonly forms: MessageForms;

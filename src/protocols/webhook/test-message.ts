@@ -1,8 +1,8 @@
 /** Sends a test message to a webhook's destination, without storing anything. */
 
 import { randomUUID } from "node:crypto";
-import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
-import { createMessage, transientMessage } from "../../state-machine/message.js";
+import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.ts";
+import { createMessage, transientMessage } from "../../state-machine/message.ts";
 
 const TOPIC = "jangada/test";
 const TEXT = "This is a test notification from Jangada.";

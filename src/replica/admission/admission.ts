@@ -3,16 +3,16 @@
  * the log, because they depend on local memory, disk and settings, whereas the state machine must give the
  * same result on every member.
  */
-import type { Identity } from "../../base/access/model.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { Needs } from "../../state-machine/needs.js";
-import type { Candidate, Check, Resources } from "./check.js";
-import { checkCountQuotas, checkStateLimits, checkTopicLimit } from "./count-checks.js";
-import { checkDiskQuota, checkDiskSpace } from "./disk-checks.js";
-import { Reservation } from "./ledger.js";
-import { checkClientMemory, checkSpareMemory, checkStateMemory } from "./memory-checks.js";
-import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { Needs } from "../../state-machine/needs.ts";
+import type { Candidate, Check, Resources } from "./check.ts";
+import { checkCountQuotas, checkStateLimits, checkTopicLimit } from "./count-checks.ts";
+import { checkDiskQuota, checkDiskSpace } from "./disk-checks.ts";
+import { Reservation } from "./ledger.ts";
+import { checkClientMemory, checkSpareMemory, checkStateMemory } from "./memory-checks.ts";
+import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.ts";
 
 /**
  * The checks that a command must pass before it is proposed to Raft, in order. The client gets the error of

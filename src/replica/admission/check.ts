@@ -1,14 +1,14 @@
 /** The signature of an admission check, and the types of its inputs. */
-import type { Identity } from "../../base/access/model.js";
-import type { ErrorCode } from "../../base/errors.js";
-import type { MemoryUse } from "../../base/limits/limits.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Failed } from "../../state-machine/effects.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { Needs } from "../../state-machine/needs.js";
-import type { Ledger, Reservation } from "./ledger.js";
-import type { MemoryWatch } from "./memory-watch.js";
-import type { Evictor, Shortage } from "./pending-evictions.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { ErrorCode } from "../../base/errors.ts";
+import type { MemoryUse } from "../../base/limits/limits.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { Needs } from "../../state-machine/needs.ts";
+import type { Ledger, Reservation } from "./ledger.ts";
+import type { MemoryWatch } from "./memory-watch.ts";
+import type { Evictor, Shortage } from "./pending-evictions.ts";
 
 /**
  * The free space status of a member's disk. An edge uses the status of the member that it is connected to.

@@ -2,13 +2,13 @@
  * Admission checks for limits on the number of topics, sessions and similar items, and for each user's quota
  * of them.
  */
-import type { ErrorCode } from "../../base/errors.js";
-import { GROWTH_QUOTA, remainingQuota, WORK_QUOTA } from "../../base/limits/limits.js";
-import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import type { Failed } from "../../state-machine/effects.js";
-import type { Demand, ResourcePool } from "../../state-machine/needs.js";
-import type { Candidate, Resources } from "./check.js";
-import type { Ledger } from "./ledger.js";
+import type { ErrorCode } from "../../base/errors.ts";
+import { GROWTH_QUOTA, remainingQuota, WORK_QUOTA } from "../../base/limits/limits.ts";
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import type { Demand, ResourcePool } from "../../state-machine/needs.ts";
+import type { Candidate, Resources } from "./check.ts";
+import type { Ledger } from "./ledger.ts";
 
 const CLEAR = "delete some by retaining an empty payload";
 const CANCEL = "wait until some are due, or cancel some with `jangada delayed clear`";

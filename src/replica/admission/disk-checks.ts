@@ -2,13 +2,13 @@
  * Admission checks for disk space. A failed append to the Raft log stops the node, so writes are rejected
  * before the disk is full.
  */
-import { COPIES } from "../../../cluster/disk-pressure.js";
-import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { bodyBytes } from "../../state-machine/message.js";
-import type { Needs, ResourcePool } from "../../state-machine/needs.js";
-import type { Candidate, DiskStatus, Resources } from "./check.js";
-import { THRESHOLDS } from "./thresholds.js";
+import { COPIES } from "../../../cluster/disk-pressure.ts";
+import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { bodyBytes } from "../../state-machine/message.ts";
+import type { Needs, ResourcePool } from "../../state-machine/needs.ts";
+import type { Candidate, DiskStatus, Resources } from "./check.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 const FULL: Failed = Object.freeze({ kind: "failed", code: "disk_full" });
 const BUSY: Failed = Object.freeze({ kind: "failed", code: "overloaded" });

@@ -4,14 +4,14 @@
  * `Feature.observeRefusals`.
  */
 
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Command } from "../../state-machine/command.js";
-import type { RefusalObserver } from "../../state-machine/feature.js";
-import { FEATURES } from "../../state-machine/features.js";
-import type { Candidate, Resources } from "./check.js";
-import { storedBytesOf } from "./disk-checks.js";
-import { THRESHOLDS } from "./thresholds.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { RefusalObserver } from "../../state-machine/feature.ts";
+import { FEATURES } from "../../state-machine/features.ts";
+import type { Candidate, Resources } from "./check.ts";
+import { storedBytesOf } from "./disk-checks.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 const { periodMs, holdMsMin, holdMsMax, usersMax } = THRESHOLDS.fullSignal;
 

@@ -3,11 +3,11 @@
  * them yet, so the admission checks for memory, disk space and user quotas add them to the current usage.
  * Otherwise a single burst could far exceed those limits.
  */
-import { Holdings } from "../../state-machine/holdings.js";
-import type { Demand, ResourcePool } from "../../state-machine/needs.js";
-import { PendingEvictions } from "./pending-evictions.js";
-import { PendingTopics } from "./pending-topics.js";
-import { THRESHOLDS } from "./thresholds.js";
+import { Holdings } from "../../state-machine/holdings.ts";
+import type { Demand, ResourcePool } from "../../state-machine/needs.ts";
+import { PendingEvictions } from "./pending-evictions.ts";
+import { PendingTopics } from "./pending-topics.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 const NO_TOPICS: readonly string[] = Object.freeze([]);

@@ -2,8 +2,8 @@
  * Builds the advice in memory warnings and errors: which kind of data uses the most memory, and how to free
  * it.
  */
-import { formatExactBytes } from "../../../common/units.js";
-import type { Holding, MemoryParts } from "../../state-machine/holdings.js";
+import { formatExactBytes } from "../../../common/units.ts";
+import type { Holding, MemoryParts } from "../../state-machine/holdings.ts";
 
 const KINDS = [
   ["topicMemory", "topics", "delete some with `jangada topics delete --prefix PREFIX`"],

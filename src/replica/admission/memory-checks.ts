@@ -2,13 +2,13 @@
  * Admission checks for memory. Every member holds the whole state, so the member with the fullest memory sets
  * the limit.
  */
-import { formatExactBytes } from "../../../common/units.js";
-import type { MemoryUse } from "../../base/limits/limits.js";
-import type { Failed } from "../../state-machine/effects.js";
-import type { Growth } from "../../state-machine/needs.js";
-import type { Candidate, Resources } from "./check.js";
-import { usedRatioOf } from "./memory-watch.js";
-import { THRESHOLDS } from "./thresholds.js";
+import { formatExactBytes } from "../../../common/units.ts";
+import type { MemoryUse } from "../../base/limits/limits.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import type { Growth } from "../../state-machine/needs.ts";
+import type { Candidate, Resources } from "./check.ts";
+import { usedRatioOf } from "./memory-watch.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 const { allowances, largeCommandBytes, inFlightRatio, quotaInFlightRatio, quotaBurstRatio, crowdedRatio } =
   THRESHOLDS.memory;

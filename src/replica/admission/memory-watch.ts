@@ -4,8 +4,8 @@
  * clients.
  */
 
-import type { MemberMemory } from "../../../cluster/disk-pressure.js";
-import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
+import type { MemberMemory } from "../../../cluster/disk-pressure.ts";
+import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
 import {
   ALLOWANCES,
   chargedBytesOf,
@@ -15,12 +15,12 @@ import {
   type MemoryUse,
   remainingQuota,
   WORK_QUOTA,
-} from "../../base/limits/limits.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { memoryAdvice } from "./memory-advice.js";
-import type { Evictor, PendingEvictions, Shortage } from "./pending-evictions.js";
-import { THRESHOLDS } from "./thresholds.js";
+} from "../../base/limits/limits.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { memoryAdvice } from "./memory-advice.ts";
+import type { Evictor, PendingEvictions, Shortage } from "./pending-evictions.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 export interface MemoryWatchOptions {
   readonly nodeId: string;

@@ -3,10 +3,10 @@
  * that it submits later, so the admission checks count the topics as gone.
  */
 
-import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { newTopicCost } from "../../state-machine/footprint.js";
-import type { Topic } from "../../state-machine/machine.js";
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { newTopicCost } from "../../state-machine/footprint.ts";
+import type { Topic } from "../../state-machine/machine.ts";
 
 /** What the eviction of a topic frees: a place in its pool, and bytes of memory. */
 export type Resource = TopicPool | "memory";

@@ -1,7 +1,7 @@
 /** Tracks the topics that this process's commands in flight will create, so that limits and quotas count them. */
 
-import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import type { Machine } from "../../state-machine/machine.js";
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import type { Machine } from "../../state-machine/machine.ts";
 
 export class PendingTopics {
   /** The number of commands in flight that would create each topic. */

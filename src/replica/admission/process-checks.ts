@@ -1,9 +1,9 @@
 /** Admission checks for whether this process can currently get a command into the Raft log. */
-import { GROWTH_QUOTA, limits, remainingQuota } from "../../base/limits/limits.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { PUBLISH_RULES, rulesOf } from "../../state-machine/features.js";
-import type { Candidate, Resources } from "./check.js";
-import { THRESHOLDS } from "./thresholds.js";
+import { GROWTH_QUOTA, limits, remainingQuota } from "../../base/limits/limits.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { PUBLISH_RULES, rulesOf } from "../../state-machine/features.ts";
+import type { Candidate, Resources } from "./check.ts";
+import { THRESHOLDS } from "./thresholds.ts";
 
 const STALLED: Failed = Object.freeze({
   kind: "failed",

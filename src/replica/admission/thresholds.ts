@@ -2,7 +2,7 @@
  * The thresholds at which a node rejects commands or slows down publishers. Many are fractions of the limits
  * in base/limits.
  */
-import { ALLOWANCES } from "../../base/limits/limits.js";
+import { ALLOWANCES } from "../../base/limits/limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

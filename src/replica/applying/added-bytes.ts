@@ -4,8 +4,8 @@
  * are due. An entry's size alone therefore bounds neither memory use nor apply time.
  */
 
-import type { Applied } from "../../state-machine/effects.js";
-import { bodyBytes } from "../../state-machine/message.js";
+import type { Applied } from "../../state-machine/effects.ts";
+import { bodyBytes } from "../../state-machine/message.ts";
 
 /**
  * The bytes added to each message's size to account for storage overhead, so that empty messages are not

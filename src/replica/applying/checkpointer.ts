@@ -3,14 +3,14 @@
  * compacted. It also runs them and the snapshot operations one at a time.
  */
 
-import { asError } from "../../../common/errors.js";
-import { asJob } from "../../../common/job-notes.js";
-import { assertInvariant } from "../../base/errors.js";
-import type { Machine, StateChange } from "../../state-machine/machine.js";
-import type { StoreMark } from "../../store/message-store.js";
-import type { PendingErasure } from "./pending-erasure.js";
-import type { ReplicaOptions } from "./replica-options.js";
-import { EMPTY_MARK, encodeMark, type StoredMark } from "./stored-mark.js";
+import { asError } from "../../../common/errors.ts";
+import { asJob } from "../../../common/job-notes.ts";
+import { assertInvariant } from "../../base/errors.ts";
+import type { Machine, StateChange } from "../../state-machine/machine.ts";
+import type { StoreMark } from "../../store/message-store.ts";
+import type { PendingErasure } from "./pending-erasure.ts";
+import type { ReplicaOptions } from "./replica-options.ts";
+import { EMPTY_MARK, encodeMark, type StoredMark } from "./stored-mark.ts";
 
 const SLICES_TO_DOUBLE = 32;
 

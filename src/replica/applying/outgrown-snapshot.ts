@@ -1,8 +1,8 @@
 /** Decides when to replace the Raft snapshot in order to free disk space. */
 
-import type { SnapshotFile } from "../../../cluster/log/snapshot-store.js";
-import { limits } from "../../base/limits/limits.js";
-import { STATE_FILE } from "./state-file.js";
+import type { SnapshotFile } from "../../../cluster/log/snapshot-store.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { STATE_FILE } from "./state-file.ts";
 
 /**
  * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. It is normally replaced

@@ -3,12 +3,12 @@
  * own files, so this information is not replicated through Raft. It is saved with every checkpoint, so
  * snapshots and backups of those files include it.
  */
-import { limits } from "../../base/limits/limits.js";
-import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { TopicRef } from "../../state-machine/message.js";
-import { ERASED_LETTERS_SINCE } from "../../state-machine/replay-rules.js";
-import type { DeletedNames } from "../../store/erased-dead-letters.js";
+import { limits } from "../../base/limits/limits.ts";
+import { DEAD_PREFIX } from "../../base/topic-names/topic-name.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { TopicRef } from "../../state-machine/message.ts";
+import { ERASED_LETTERS_SINCE } from "../../state-machine/replay-rules.ts";
+import type { DeletedNames } from "../../store/erased-dead-letters.ts";
 
 export interface StoredPendingErasure {
   /** The time of the oldest topic deletion whose data is still on disk, on the cluster's replicated clock. */

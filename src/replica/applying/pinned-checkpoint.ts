@@ -1,14 +1,14 @@
 /** Copies a checkpoint into a snapshot or a backup: first the state, and then the message files. */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import type { SnapshotSink } from "../../../cluster/log/snapshot-store.js";
-import type { PinnedState } from "../../../cluster/state-machine.js";
-import { isDamage, systemCode } from "../../../common/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { MessageStore } from "../../store/message-store.js";
-import type { SnapshotFiles, StoreFile } from "../../store/snapshot-files.js";
-import type { StateView } from "../../store/state/state-store.js";
-import { stateFileBytes } from "./state-file.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import type { SnapshotSink } from "../../../cluster/log/snapshot-store.ts";
+import type { PinnedState } from "../../../cluster/state-machine.ts";
+import { isDamage, systemCode } from "../../../common/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import type { SnapshotFiles, StoreFile } from "../../store/snapshot-files.ts";
+import type { StateView } from "../../store/state/state-store.ts";
+import { stateFileBytes } from "./state-file.ts";
 
 interface Checkpoint {
   /** The index of the last log entry that the checkpoint covers. */

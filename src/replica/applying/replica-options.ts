@@ -1,16 +1,16 @@
 /** The stores that the replica writes to, and the listeners that it notifies. */
 
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import type { GivenMemory } from "../../base/limits/limits.js";
-import type { Applied, Effect } from "../../state-machine/effects.js";
-import type { MachineOptions } from "../../state-machine/machine.js";
-import type { TopicRef } from "../../state-machine/message.js";
-import type { ErasableStore } from "../../store/erasable-store.js";
-import type { MessageStore, TopicStats } from "../../store/message-store.js";
-import type { RepairableStore } from "../../store/repairs.js";
-import type { SnapshotFiles } from "../../store/snapshot-files.js";
-import type { StateStore } from "../../store/state/state-store.js";
-import type { PreSnapshotState, WatchedState } from "../client-events.js";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import type { GivenMemory } from "../../base/limits/limits.ts";
+import type { Applied, Effect } from "../../state-machine/effects.ts";
+import type { MachineOptions } from "../../state-machine/machine.ts";
+import type { TopicRef } from "../../state-machine/message.ts";
+import type { ErasableStore } from "../../store/erasable-store.ts";
+import type { MessageStore, TopicStats } from "../../store/message-store.ts";
+import type { RepairableStore } from "../../store/repairs.ts";
+import type { SnapshotFiles } from "../../store/snapshot-files.ts";
+import type { StateStore } from "../../store/state/state-store.ts";
+import type { PreSnapshotState, WatchedState } from "../client-events.ts";
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;

@@ -4,29 +4,29 @@
  * from a snapshot.
  */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { CommittedEntry, PinnedState, StateMachine } from "../../../cluster/state-machine.js";
-import { asError } from "../../../common/errors.js";
-import { beginPiece, notePiece } from "../../../common/job-notes.js";
-import { assertInvariant, FatalError } from "../../base/errors.js";
-import { canHold, limits } from "../../base/limits/limits.js";
-import { decodeEnvelope } from "../../commands/decode.js";
-import type { Effect } from "../../state-machine/effects.js";
-import { tooLittleMemory } from "../../state-machine/footprint.js";
-import { Machine, type StateRecord } from "../../state-machine/machine.js";
-import type { TopicRef } from "../../state-machine/message.js";
-import type { StoreMark } from "../../store/message-store.js";
-import type { StateView } from "../../store/state/state-store.js";
-import { AccessEvents, capturePreSnapshotState, type PreSnapshotState } from "../client-events.js";
-import { addedBytes } from "./added-bytes.js";
-import { Checkpointer } from "./checkpointer.js";
-import { type ErasureBatch, PendingErasure } from "./pending-erasure.js";
-import type { ReplicaOptions } from "./replica-options.js";
-import { Snapshotter } from "./snapshotter.js";
-import { readStateFile, STATE_FILE } from "./state-file.js";
-import { StoreBacklog } from "./store-backlog.js";
-import { decodeMark, EMPTY_MARK, MARK_KEY, type StoredMark, withPendingErasure } from "./stored-mark.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import type { SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import type { CommittedEntry, PinnedState, StateMachine } from "../../../cluster/state-machine.ts";
+import { asError } from "../../../common/errors.ts";
+import { beginPiece, notePiece } from "../../../common/job-notes.ts";
+import { assertInvariant, FatalError } from "../../base/errors.ts";
+import { canHold, limits } from "../../base/limits/limits.ts";
+import { decodeEnvelope } from "../../commands/decode.ts";
+import type { Effect } from "../../state-machine/effects.ts";
+import { tooLittleMemory } from "../../state-machine/footprint.ts";
+import { Machine, type StateRecord } from "../../state-machine/machine.ts";
+import type { TopicRef } from "../../state-machine/message.ts";
+import type { StoreMark } from "../../store/message-store.ts";
+import type { StateView } from "../../store/state/state-store.ts";
+import { AccessEvents, capturePreSnapshotState, type PreSnapshotState } from "../client-events.ts";
+import { addedBytes } from "./added-bytes.ts";
+import { Checkpointer } from "./checkpointer.ts";
+import { type ErasureBatch, PendingErasure } from "./pending-erasure.ts";
+import type { ReplicaOptions } from "./replica-options.ts";
+import { Snapshotter } from "./snapshotter.ts";
+import { readStateFile, STATE_FILE } from "./state-file.ts";
+import { StoreBacklog } from "./store-backlog.ts";
+import { decodeMark, EMPTY_MARK, MARK_KEY, type StoredMark, withPendingErasure } from "./stored-mark.ts";
 
 /**
  * The bytes added to each log entry's size when estimating how much work a restart needs to replay the log.

@@ -1,12 +1,12 @@
 /** Provides checkpoints for snapshots and backups, and tells when the current snapshot should be replaced. */
 
-import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { PinnedState } from "../../../cluster/state-machine.js";
-import { type Checkpointer, type LiveState, unsharedBytesOf } from "./checkpointer.js";
-import { isOutgrown } from "./outgrown-snapshot.js";
-import { type FileDamage, freeSpaceCheck, pinnedCheckpoint } from "./pinned-checkpoint.js";
-import type { ReplicaOptions } from "./replica-options.js";
-import { writeStateFile } from "./state-file.js";
+import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import type { PinnedState } from "../../../cluster/state-machine.ts";
+import { type Checkpointer, type LiveState, unsharedBytesOf } from "./checkpointer.ts";
+import { isOutgrown } from "./outgrown-snapshot.ts";
+import { type FileDamage, freeSpaceCheck, pinnedCheckpoint } from "./pinned-checkpoint.ts";
+import type { ReplicaOptions } from "./replica-options.ts";
+import { writeStateFile } from "./state-file.ts";
 
 type Live = LiveState & { readonly unstoredBytes: number };
 

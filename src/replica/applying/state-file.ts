@@ -3,9 +3,9 @@
  * `key length (u32), value length (u32), key, value`, little-endian, and they are ordered by key. The file's
  * checksum is in the snapshot's manifest.
  */
-import { ClusterError } from "../../../cluster/base/errors.js";
-import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { StateView } from "../../store/state/state-store.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import type { StateView } from "../../store/state/state-store.ts";
 
 /** The name of the state file in a snapshot. All other files in a snapshot belong to the message store. */
 export const STATE_FILE = "state.bin";

@@ -1,8 +1,8 @@
 /** Appends messages to the store, and tells when so many are unwritten that the replica has to wait for the disk. */
 
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { MessageStore } from "../../store/message-store.js";
-import { RECORD_BYTES } from "./added-bytes.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { RECORD_BYTES } from "./added-bytes.ts";
 
 /**
  * The limit on the message bytes waiting to be written to disk, as a fraction of a segment file's size. Above

@@ -1,6 +1,6 @@
-import type { StateRecord } from "../../state-machine/machine.js";
-import type { StoreMark } from "../../store/message-store.js";
-import type { PendingErasure, StoredPendingErasure } from "./pending-erasure.js";
+import type { StateRecord } from "../../state-machine/machine.ts";
+import type { StoreMark } from "../../store/message-store.ts";
+import type { PendingErasure, StoredPendingErasure } from "./pending-erasure.ts";
 
 /**
  * The record that each checkpoint saves about the message files. It says how far they had been written.

@@ -5,11 +5,11 @@
  *   the random suffix in which all its new ids end.
  * - A member of a larger cluster abstains until the others show that it is safe (cluster/copy-guard.ts).
  */
-import type { NodeId } from "../../../cluster/base/types.js";
-import type { PeerView } from "../../../cluster/transport/transport.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Replica } from "../applying/replica.js";
-import type { DataDirectory } from "./data-directory.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
+import type { PeerView } from "../../../cluster/transport/transport.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Replica } from "../applying/replica.ts";
+import type { DataDirectory } from "./data-directory.ts";
 
 export interface CopiedDirectoryParts {
   readonly directory: Pick<DataDirectory, "isCopy" | "keepIsCopy">;

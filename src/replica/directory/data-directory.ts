@@ -7,24 +7,24 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { isReplacementId } from "../../../cluster/base/replacement-ids.js";
-import { assertNotWindows, lockDirectory } from "../../../cluster/log/directory-lock.js";
-import { writeAtomically } from "../../../common/disk.js";
-import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../common/errors.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { FatalError } from "../../base/errors.js";
-import { fileSystemWarnings } from "../../store/file-system.js";
-import type { JoinTicket } from "../cluster-control.js";
-import { removeLeftoversIfRunOut, spendReserveIfRunOut } from "../disk/reserve.js";
-import { type FileSystemTraits, fileIdOf, isOtherFile, traitsOf } from "./file-id.js";
-import { LogFileIds } from "./log-file-ids.js";
+import { isReplacementId } from "../../../cluster/base/replacement-ids.ts";
+import { assertNotWindows, lockDirectory } from "../../../cluster/log/directory-lock.ts";
+import { writeAtomically } from "../../../common/disk.ts";
+import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../common/errors.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { FatalError } from "../../base/errors.ts";
+import { fileSystemWarnings } from "../../store/file-system.ts";
+import type { JoinTicket } from "../cluster-control.ts";
+import { removeLeftoversIfRunOut, spendReserveIfRunOut } from "../disk/reserve.ts";
+import { type FileSystemTraits, fileIdOf, isOtherFile, traitsOf } from "./file-id.ts";
+import { LogFileIds } from "./log-file-ids.ts";
 import {
   encodeIdentity,
   IDENTITY_VERSION,
   type NodeIdentity,
   newIdentity,
   parseIdentity,
-} from "./node-identity.js";
+} from "./node-identity.ts";
 
 /**
  * The number of the only Raft group that exists so far. It appears in directory names, frames and event ids.

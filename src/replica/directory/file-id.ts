@@ -5,7 +5,7 @@
  */
 import type { BigIntStats } from "node:fs";
 import { stat, statfs } from "node:fs/promises";
-import { LOCAL_FILE_SYSTEMS } from "../../store/file-system.js";
+import { LOCAL_FILE_SYSTEMS } from "../../store/file-system.ts";
 
 /** What a file system offers to identify a file. */
 export interface FileSystemTraits {

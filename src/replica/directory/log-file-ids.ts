@@ -16,9 +16,9 @@ import { type FileHandle, link, open, readdir, readFile, rm, stat } from "node:f
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import * as z from "zod";
-import { END_MARK_NAME } from "../../../cluster/log/end-mark.js";
-import { segmentNumber } from "../../../cluster/log/segment-file.js";
-import { type FileSystemTraits, fileIdOf, isOtherFile } from "./file-id.js";
+import { END_MARK_NAME } from "../../../cluster/log/end-mark.ts";
+import { segmentNumber } from "../../../cluster/log/segment-file.ts";
+import { type FileSystemTraits, fileIdOf, isOtherFile } from "./file-id.ts";
 
 const RECORD_NAME = "file-ids.json";
 const LINK_NAME = "end.link";

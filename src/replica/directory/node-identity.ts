@@ -3,9 +3,9 @@
  * node's startups. Parsing either returns a complete identity or throws.
  */
 import { crc32 } from "node:zlib";
-import { isCount, objectFields } from "../../../cluster/log/snapshot-meta.js";
-import { FatalError } from "../../base/errors.js";
-import { type JoinTicket, retentionSettingsShape } from "../cluster-control.js";
+import { isCount, objectFields } from "../../../cluster/log/snapshot-meta.ts";
+import { FatalError } from "../../base/errors.ts";
+import { type JoinTicket, retentionSettingsShape } from "../cluster-control.ts";
 
 /** The format version of node.json. Version 2 added `tag`, `incarnation` and `ticket`. */
 export const IDENTITY_VERSION = 2;

@@ -1,7 +1,7 @@
 /** Computes each user's disk quota. The last of the free space is reserved for users that write little. */
-import { COPIES } from "../../../cluster/disk-pressure.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { THRESHOLDS } from "../admission/thresholds.js";
+import { COPIES } from "../../../cluster/disk-pressure.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { THRESHOLDS } from "../admission/thresholds.ts";
 
 export interface DiskFreeSpace {
   /** The bytes that can still be written before the member's disk counts as full. */

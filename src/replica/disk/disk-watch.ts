@@ -3,15 +3,15 @@
  * whereas a rejected publisher only has to wait. Commands that free space are still accepted. It also manages
  * a placeholder file that is deleted to gain space in an emergency (reserve.ts).
  */
-import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.js";
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import { type DiskBounds, diskBounds } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Command } from "../../state-machine/command.js";
-import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.js";
-import type { DiskSpace } from "../../store/file-system.js";
-import type { Reserve } from "./reserve.js";
+import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.ts";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import { type DiskBounds, diskBounds } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Command } from "../../state-machine/command.ts";
+import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.ts";
+import type { DiskSpace } from "../../store/file-system.ts";
+import type { Reserve } from "./reserve.ts";
 
 export interface DiskWatchOptions {
   readonly path: string;

@@ -6,11 +6,11 @@ import { randomFill } from "node:crypto";
 import { open, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { isSpareName } from "../../../cluster/log/segment-pool.js";
-import type { Disk, DiskFile } from "../../../common/disk.js";
-import { isDiskFull } from "../../../common/errors.js";
-import { diskBounds } from "../../base/limits/limits.js";
-import { diskSpace } from "../../store/file-system.js";
+import { isSpareName } from "../../../cluster/log/segment-pool.ts";
+import type { Disk, DiskFile } from "../../../common/disk.ts";
+import { isDiskFull } from "../../../common/errors.ts";
+import { diskBounds } from "../../base/limits/limits.ts";
+import { diskSpace } from "../../store/file-system.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 const scramble = promisify(randomFill);

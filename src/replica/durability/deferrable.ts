@@ -2,9 +2,9 @@
  * Decides which log entries `--durability acked` may apply before they are on disk. Losing such an entry must
  * lose nothing but QoS 0 messages, so its commands and everything that they trigger have to be checked.
  */
-import { decodeEnvelope } from "../../commands/decode.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Machine } from "../../state-machine/machine.js";
+import { decodeEnvelope } from "../../commands/decode.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Machine } from "../../state-machine/machine.ts";
 
 /** Returns whether the sync of the next entries that `machine` will apply may be deferred. */
 export function areDeferrable(machine: Machine, entries: readonly { readonly data: Uint8Array }[]): boolean {

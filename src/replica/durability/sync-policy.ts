@@ -2,12 +2,12 @@
  * Implements `--durability`: decides when each append to the Raft log is synced, and syncs the deferred ones
  * in time.
  */
-import { isCommand, type RaftEntry } from "../../../cluster/base/types.js";
-import type { LogStore, SyncTiming } from "../../../cluster/log/log-store.js";
-import { asError } from "../../../common/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { areDeferrable } from "./deferrable.js";
+import { isCommand, type RaftEntry } from "../../../cluster/base/types.ts";
+import type { LogStore, SyncTiming } from "../../../cluster/log/log-store.ts";
+import { asError } from "../../../common/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { areDeferrable } from "./deferrable.ts";
 
 /** How long a sync is deferred. The documented limit is five seconds, which includes the sync itself. */
 const SYNC_DELAY_MS = 4_750;

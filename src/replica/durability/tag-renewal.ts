@@ -6,13 +6,13 @@
  * No message may be stored between the recovery of the log and the change. The log reports the possible loss
  * at every startup until the change is durable.
  */
-import type { LogStore } from "../../../cluster/log/log-store.js";
-import { asError } from "../../../common/errors.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Random } from "../../base/runtime/random.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { Reservation } from "../admission/ledger.js";
-import type { Submitter } from "../submitting/submitter.js";
+import type { LogStore } from "../../../cluster/log/log-store.ts";
+import { asError } from "../../../common/errors.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Random } from "../../base/runtime/random.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { Reservation } from "../admission/ledger.ts";
+import type { Submitter } from "../submitting/submitter.ts";
 
 export interface TagRenewalOptions {
   readonly log: Pick<LogStore, "deferred">;

@@ -11,10 +11,10 @@
  *    that has sent one reading, such as `meters/gas`, from the many `jobs/ID/progress` around it.
  */
 
-import { maxMinFairCap } from "../../base/limits/limits.js";
-import { patternOf } from "../../base/topic-names/name-pattern.js";
-import type { EmptyTopic } from "../../state-machine/command.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
+import { maxMinFairCap } from "../../base/limits/limits.ts";
+import { patternOf } from "../../base/topic-names/name-pattern.ts";
+import type { EmptyTopic } from "../../state-machine/command.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
 
 export const DAY_MS = 86_400_000;
 /** The spans between two of these values count as equal, so that a job's few messages rank with a single one. */

@@ -4,9 +4,9 @@
  * list is needed earlier, the search runs at once.
  */
 
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import { findIdleTopics, type IdleTopic, type IdleTopics, isShortLived } from "./eviction-order.js";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import { findIdleTopics, type IdleTopic, type IdleTopics, isShortLived } from "./eviction-order.ts";
 
 /** A search among up to this many topics and sessions is so quick that it is repeated after every log entry. */
 const QUICK_SEARCH_MAX = 2_048;

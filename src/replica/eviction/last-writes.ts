@@ -3,9 +3,9 @@
  * since cluster version 12, and eviction cannot rank a topic without it.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import type { PageStore } from "../../store/message-store.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import type { PageStore } from "../../store/message-store.ts";
 
 const TOPICS_PER_READ = 256;
 const PAGE = { messagesMax: 1_024, bytesMax: 256 * 1024 } as const;

@@ -7,20 +7,20 @@
  * when the eviction is applied, the limit is exceeded until the next eviction.
  */
 
-import type { MemoryUse } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Failed } from "../../state-machine/effects.js";
-import { newTopicCost } from "../../state-machine/footprint.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import type { PageStore } from "../../store/message-store.js";
-import type { Evictor, PendingEvictions, Resource, Shortage } from "../admission/pending-evictions.js";
-import type { Done } from "../submitting/batch.js";
-import { DAY_MS, findIdleTopics, isShortLived } from "./eviction-order.js";
-import { IdleList, type Need } from "./idle-list.js";
-import { readLastWrites } from "./last-writes.js";
+import type { MemoryUse } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Failed } from "../../state-machine/effects.ts";
+import { newTopicCost } from "../../state-machine/footprint.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import type { PageStore } from "../../store/message-store.ts";
+import type { Evictor, PendingEvictions, Resource, Shortage } from "../admission/pending-evictions.ts";
+import type { Done } from "../submitting/batch.ts";
+import { DAY_MS, findIdleTopics, isShortLived } from "./eviction-order.ts";
+import { IdleList, type Need } from "./idle-list.ts";
+import { readLastWrites } from "./last-writes.ts";
 
 export interface TopicEvictorOptions {
   /** Returns the current state machine. This is a getter because installing a snapshot replaces the instance. */

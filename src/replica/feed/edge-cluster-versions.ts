@@ -3,10 +3,10 @@
  * them. Only the Raft member to which an edge server is connected knows its release, so the leader asks all
  * members.
  */
-import type { Calls } from "../../../cluster/calls.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
-import type { Feeds } from "./feeds.js";
+import type { Calls } from "../../../cluster/calls.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { isEdge, nodeOfWorker } from "../../state-machine/effects.ts";
+import type { Feeds } from "./feeds.ts";
 
 export interface EdgeClusterVersionsOptions {
   readonly feeds: Pick<Feeds, "clusterVersions">;

@@ -2,10 +2,10 @@
  * Lists the cluster's edge servers, which serve clients but do not take part in Raft. Each talks to only one
  * Raft member, so the leader asks the members which ones are alive.
  */
-import type { Calls } from "../../../cluster/calls.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { EdgeView } from "../broker.js";
-import type { Feeds } from "./feeds.js";
+import type { Calls } from "../../../cluster/calls.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { EdgeView } from "../broker.ts";
+import type { Feeds } from "./feeds.ts";
 
 export interface EdgeListOptions {
   readonly feeds: Pick<Feeds, "has" | "list">;

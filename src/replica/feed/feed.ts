@@ -5,29 +5,29 @@
  * An up-to-date edge receives entries as they are applied, and a lagging one receives them from the log. If
  * the entries that it needs have been compacted, it receives the whole state again.
  */
-import { isCommand } from "../../../cluster/base/types.js";
-import type { LogStore } from "../../../cluster/log/log-store.js";
-import { encodeLinkFrame, type WireFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import { asError } from "../../../common/errors.js";
-import { JangadaError, PAUSED } from "../../base/errors.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.js";
-import type { Command } from "../../state-machine/command.js";
-import { isEdge } from "../../state-machine/effects.js";
+import { isCommand } from "../../../cluster/base/types.ts";
+import type { LogStore } from "../../../cluster/log/log-store.ts";
+import { encodeLinkFrame, type WireFrame, WireKind } from "../../../cluster/transport/frame-codec.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import { asError } from "../../../common/errors.ts";
+import { JangadaError, PAUSED } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.ts";
+import type { Command } from "../../state-machine/command.ts";
+import { isEdge } from "../../state-machine/effects.ts";
 import type {
   HistoryStartQuery,
   ReadableStore,
   ReadQuery,
   TopicSelection,
-} from "../../store/message-store.js";
-import { type FilterSet, filterSetOf } from "../../topics/filter-set.js";
-import type { Replica } from "../applying/replica.js";
-import { encodeRecords } from "../applying/state-file.js";
-import type { TagRenewal } from "../durability/tag-renewal.js";
-import type { Done } from "../submitting/batch.js";
-import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.js";
+} from "../../store/message-store.ts";
+import { type FilterSet, filterSetOf } from "../../topics/filter-set.ts";
+import type { Replica } from "../applying/replica.ts";
+import { encodeRecords } from "../applying/state-file.ts";
+import type { TagRenewal } from "../durability/tag-renewal.ts";
+import type { Done } from "../submitting/batch.ts";
+import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.ts";
 import {
   type EdgeFacts,
   encodeFeedPage,
@@ -39,7 +39,7 @@ import {
   type MemberStatus,
   type Notice,
   type SentTopics,
-} from "./protocol.js";
+} from "./protocol.ts";
 
 /** The parts of a member that are needed to stream its state and log to an edge. */
 export interface FeedSource {

@@ -3,13 +3,13 @@
  * log. Each is sent the new log entries, this member's status, and how far retention has deleted each topic's
  * messages.
  */
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import type { BacklogFloor } from "../../store/messages/format/trims.js";
-import type { EdgeView } from "../broker.js";
-import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
-import type { FeedSocket, LinkResponse } from "./link.js";
-import { entriesFrame, floorsFrame, type MemberStatus, noticeFrame } from "./protocol.js";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import type { BacklogFloor } from "../../store/messages/format/trims.ts";
+import type { EdgeView } from "../broker.ts";
+import { Feed, type FeedEvents, type FeedSource } from "./feed.ts";
+import type { FeedSocket, LinkResponse } from "./link.ts";
+import { entriesFrame, floorsFrame, type MemberStatus, noticeFrame } from "./protocol.ts";
 
 /** Handles an RPC that the edge server named `from` has sent to this Raft member. */
 export type EdgeCallHandler = (params: CallParams, from: string) => Promise<Partial<LinkResponse>>;

@@ -3,7 +3,7 @@
  * frames and RPCs in the format that Raft peers use, over a byte stream. It closes itself if it receives
  * nothing for too long.
  */
-import { Calls } from "../../../cluster/calls.js";
+import { Calls } from "../../../cluster/calls.ts";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -12,11 +12,11 @@ import {
   parseFrameJson,
   type WireFrame,
   WireKind,
-} from "../../../cluster/transport/frame-codec.js";
-import { isMalformedFrame } from "../../../cluster/transport/peer-connection.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { type Notice, noticeFrame } from "./protocol.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import { isMalformedFrame } from "../../../cluster/transport/peer-connection.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { type Notice, noticeFrame } from "./protocol.ts";
 
 /**
  * A connection whose other end has been authenticated as part of the cluster. It either delivers bytes in

@@ -3,25 +3,25 @@
  * ones are fetched from the Raft member to which it is connected.
  */
 
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import { FairQueue } from "../../../common/fair-queue.js";
-import { assertInvariant } from "../../base/errors.js";
-import { isCacheable } from "../../base/topic-names/topic-name.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import { FairQueue } from "../../../common/fair-queue.ts";
+import { assertInvariant } from "../../base/errors.ts";
+import { isCacheable } from "../../base/topic-names/topic-name.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.ts";
 import type {
   HistoryStartQuery,
   ReadPage,
   ReadQuery,
   TopicSelection,
   TopicStats,
-} from "../../store/message-store.js";
-import type { BacklogFloor } from "../../store/messages/format/trims.js";
-import { RecentMessages } from "../../store/messages/memory/recent-messages.js";
-import { TopicTable } from "../../store/messages/memory/topic-table.js";
-import { RecentReader } from "../../store/messages/reading/recent-reader.js";
-import type { LinkResponse } from "./link.js";
-import { decodeFeedPage, type SentTopics } from "./protocol.js";
+} from "../../store/message-store.ts";
+import type { BacklogFloor } from "../../store/messages/format/trims.ts";
+import { RecentMessages } from "../../store/messages/memory/recent-messages.ts";
+import { TopicTable } from "../../store/messages/memory/topic-table.ts";
+import { RecentReader } from "../../store/messages/reading/recent-reader.ts";
+import type { LinkResponse } from "./link.ts";
+import { decodeFeedPage, type SentTopics } from "./protocol.ts";
 
 export interface MirrorStoreOptions {
   /**

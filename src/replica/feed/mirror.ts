@@ -2,17 +2,17 @@
  * An edge server's in-memory copy of the replicated state. It is loaded from a snapshot that a Raft member
  * sends, and then updated with that member's committed log entries. Nothing is written to disk.
  */
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import { assertInvariant, FatalError } from "../../base/errors.js";
-import { canHold, type GivenMemory } from "../../base/limits/limits.js";
-import { decodeEnvelope } from "../../commands/decode.js";
-import { tooLittleMemory } from "../../state-machine/footprint.js";
-import { Machine, type MachineOptions, type StateRecord } from "../../state-machine/machine.js";
-import { addedBytes } from "../applying/added-bytes.js";
-import type { ReplicaOptions } from "../applying/replica-options.js";
-import { decodeRecords } from "../applying/state-file.js";
-import { AccessEvents, capturePreSnapshotState } from "../client-events.js";
-import type { MirrorStore } from "./mirror-store.js";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import { assertInvariant, FatalError } from "../../base/errors.ts";
+import { canHold, type GivenMemory } from "../../base/limits/limits.ts";
+import { decodeEnvelope } from "../../commands/decode.ts";
+import { tooLittleMemory } from "../../state-machine/footprint.ts";
+import { Machine, type MachineOptions, type StateRecord } from "../../state-machine/machine.ts";
+import { addedBytes } from "../applying/added-bytes.ts";
+import type { ReplicaOptions } from "../applying/replica-options.ts";
+import { decodeRecords } from "../applying/state-file.ts";
+import { AccessEvents, capturePreSnapshotState } from "../client-events.ts";
+import type { MirrorStore } from "./mirror-store.ts";
 
 export interface MirrorOptions
   extends Required<Pick<ReplicaOptions, "onEffect" | "onApplied" | "watched" | "onRestored">> {

@@ -16,19 +16,19 @@
  *              publisher is preceded by 0, which is never a position, and that publisher.
  */
 
-import type { MemberMemory } from "../../../cluster/disk-pressure.js";
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import { ByteReader } from "../../base/codec/byte-reader.js";
-import { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { ClockReport } from "../../commands/log-clock.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
-import { storedMessage } from "../../state-machine/message.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/message-codec.js";
-import { readPublisher, writePublisher } from "../../state-machine/publisher-codec.js";
-import type { BacklogFloor } from "../../store/messages/format/trims.js";
-import type { NodeStatus } from "../broker.js";
-import type { DiskFreeSpace } from "../disk/disk-quotas.js";
+import type { MemberMemory } from "../../../cluster/disk-pressure.ts";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.ts";
+import { ByteReader } from "../../base/codec/byte-reader.ts";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { ClockReport } from "../../commands/log-clock.ts";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.ts";
+import { storedMessage } from "../../state-machine/message.ts";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/message-codec.ts";
+import { readPublisher, writePublisher } from "../../state-machine/publisher-codec.ts";
+import type { BacklogFloor } from "../../store/messages/format/trims.ts";
+import type { NodeStatus } from "../broker.ts";
+import type { DiskFreeSpace } from "../disk/disk-quotas.ts";
 
 /**
  * The version of the protocol between edges and members. A member accepts edges of this version and older

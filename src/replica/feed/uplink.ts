@@ -3,18 +3,18 @@
  * next when that member dies, stops responding, loses its leader or falls behind. Replication resumes from
  * the edge's last entry, so its clients notice only a pause.
  */
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import { encodeFrame, type WireFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import { asError } from "../../../common/errors.js";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { FatalError, JangadaError } from "../../base/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { BacklogFloor } from "../../store/messages/format/trims.js";
-import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.js";
-import type { Mirror } from "./mirror.js";
-import type { MirrorStore } from "./mirror-store.js";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import { encodeFrame, type WireFrame, WireKind } from "../../../cluster/transport/frame-codec.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import { asError } from "../../../common/errors.ts";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { FatalError, JangadaError } from "../../base/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { BacklogFloor } from "../../store/messages/format/trims.ts";
+import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.ts";
+import type { Mirror } from "./mirror.ts";
+import type { MirrorStore } from "./mirror-store.ts";
 import {
   decodeEntries,
   decodeFloors,
@@ -22,7 +22,7 @@ import {
   FEED_VERSION,
   type MemberStatus,
   type Notice,
-} from "./protocol.js";
+} from "./protocol.ts";
 
 export interface UplinkOptions {
   readonly name: string;

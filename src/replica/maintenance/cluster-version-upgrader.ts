@@ -5,10 +5,10 @@
  * its part.
  */
 
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Done } from "../submitting/batch.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Done } from "../submitting/batch.ts";
 
 export interface ClusterVersionUpgraderOptions {
   readonly clock: Clock;

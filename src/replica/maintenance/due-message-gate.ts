@@ -7,12 +7,12 @@
  * short. Since each entry carries its own flag, there is no on/off state that a restart could leave wrong.
  */
 
-import type { Logger } from "../../base/runtime/logger.js";
-import { markLacksCapacity } from "../../commands/patch-header.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../state-machine/needs.js";
-import type { DiskStatus } from "../admission/check.js";
-import { diskAcceptsGrowth } from "../admission/disk-checks.js";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { markLacksCapacity } from "../../commands/patch-header.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../state-machine/needs.ts";
+import type { DiskStatus } from "../admission/check.ts";
+import { diskAcceptsGrowth } from "../admission/disk-checks.ts";
 
 export interface DueMessageGateOptions {
   /**

@@ -4,11 +4,11 @@
  * (state-machine/topics/rules/topic-commands.ts).
  */
 
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Command, EmptyTopic } from "../../state-machine/command.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import type { ReadableStore } from "../../store/message-store.js";
-import type { Done } from "../submitting/batch.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Command, EmptyTopic } from "../../state-machine/command.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import type { ReadableStore } from "../../store/message-store.ts";
+import type { Done } from "../submitting/batch.ts";
 
 export interface EmptyTopicRemoverOptions {
   readonly clock: Clock;

@@ -7,13 +7,13 @@
  * empty topics fill the limit, and a cluster that has its majority would refuse publishes to new topics.
  */
 import * as z from "zod";
-import type { RaftNode } from "../../../cluster/node.js";
-import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import type { EmptyTopic } from "../../state-machine/command.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { ReadableStore } from "../../store/message-store.js";
-import { NodeQuery } from "../peers/node-query.js";
-import { peerLinks } from "../peers/peer-links.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import type { EmptyTopic } from "../../state-machine/command.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { ReadableStore } from "../../store/message-store.ts";
+import { NodeQuery } from "../peers/node-query.ts";
+import { peerLinks } from "../peers/peer-links.ts";
 
 export interface EmptyTopicsOptions {
   readonly nodeId: string;

@@ -3,13 +3,13 @@
  * unresponsive nodes down, and submits a `tick` command when a timed action in the state is due.
  */
 
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import type { ErrorCode } from "../../base/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Command } from "../../state-machine/command.js";
-import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
-import type { Done } from "../submitting/batch.js";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import type { ErrorCode } from "../../base/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Command } from "../../state-machine/command.ts";
+import { isEdge, nodeOfWorker } from "../../state-machine/effects.ts";
+import type { Done } from "../submitting/batch.ts";
 
 export interface LiveNode {
   readonly node: string;

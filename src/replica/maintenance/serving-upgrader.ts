@@ -12,13 +12,13 @@
  * its log are committed.
  */
 
-import type { NodeId } from "../../../cluster/base/types.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.js";
-import type { Command } from "../../state-machine/command.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { Done } from "../submitting/batch.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { OLDEST_SERVING_VERSION } from "../../state-machine/cluster-version.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { Done } from "../submitting/batch.ts";
 
 export interface ServingUpgraderOptions {
   readonly submit: (command: Command, done: Done) => void;

@@ -6,14 +6,14 @@
  * `tick` command to an idle log, so that the log holds a recent time when the cluster restarts.
  */
 
-import type { WallClocks } from "../../../cluster/wall-clocks.js";
-import type { ClockPoll } from "../../../common/log-time.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { LogClock } from "../../commands/log-clock.js";
-import type { Command } from "../../state-machine/command.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Done } from "../submitting/batch.js";
+import type { WallClocks } from "../../../cluster/wall-clocks.ts";
+import type { ClockPoll } from "../../../common/log-time.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { LogClock } from "../../commands/log-clock.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Done } from "../submitting/batch.ts";
 
 export interface TimekeeperOptions {
   readonly clock: LogClock;

@@ -2,7 +2,7 @@
  * Sends a query to every node and collects the responses. Both are plain JSON, so they work over any
  * transport between processes.
  */
-import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
+import { isEdge, nodeOfWorker } from "../../state-machine/effects.ts";
 
 /**
  * Sends queries between the processes that serve clients: cluster members, edge nodes and worker processes.

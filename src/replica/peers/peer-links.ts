@@ -3,9 +3,9 @@
  * not depend on the monitoring that reaches edges too. The question and the response are the parameters of the
  * call, which is how release 1.3.0 sends these queries too.
  */
-import type { RaftNode } from "../../../cluster/node.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import type { NodeLinks } from "./node-query.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import type { NodeLinks } from "./node-query.ts";
 
 const TIMEOUT_MS = 5_000;
 

@@ -6,9 +6,9 @@
  * an older copy, or a crash may have lost unsynced messages. Sequence numbers are then used again, and the
  * new tag keeps the ids unique.
  */
-import { JangadaError } from "../../base/errors.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { tagAt } from "../../state-machine/records/records.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { tagAt } from "../../state-machine/records/records.ts";
 
 const PATTERN = /^(0|[1-9][0-9]{0,15})-([0-9]{1,5})-([a-z0-9]{4})$/;
 

@@ -6,8 +6,8 @@
  *
  * Edge servers are sent uncorrected messages, and apply the correction themselves.
  */
-import type { Machine } from "../../state-machine/machine.js";
-import type { ReadableStore, ReadPage } from "../../store/message-store.js";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { ReadableStore, ReadPage } from "../../store/message-store.ts";
 
 type ReadStore = Omit<ReadableStore, "qos0Messages">;
 

@@ -1,19 +1,19 @@
 /** Reads retained and stored messages for the protocol servers. */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import { JangadaError, PAUSED } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
-import { isAlive, type RetainedChange } from "../../state-machine/topics/retained.js";
-import { topicSteps } from "../../state-machine/topics/topic-steps.js";
-import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../../store/message-store.js";
-import { type MessagePlace, readFirstPositions } from "../../store/read-positions.js";
-import type { Expiry, TopicIndex } from "../../store/series/source.js";
-import type { SeriesStore } from "../../store/series-store.js";
-import type { FilterSet } from "../../topics/filter-set.js";
-import type { TopicBrokers } from "../../topics/registry.js";
-import { unexpiredPage } from "./unexpired-page.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { JangadaError, PAUSED } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.ts";
+import { isAlive, type RetainedChange } from "../../state-machine/topics/retained.ts";
+import { topicSteps } from "../../state-machine/topics/topic-steps.ts";
+import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../../store/message-store.ts";
+import { type MessagePlace, readFirstPositions } from "../../store/read-positions.ts";
+import type { Expiry, TopicIndex } from "../../store/series/source.ts";
+import type { SeriesStore } from "../../store/series-store.ts";
+import type { FilterSet } from "../../topics/filter-set.ts";
+import type { TopicBrokers } from "../../topics/registry.ts";
+import { unexpiredPage } from "./unexpired-page.ts";
 
 export interface MessageReaderOptions {
   readonly replica: { readonly machine: Machine };

@@ -1,12 +1,12 @@
 /** Combines the replicated topic metadata with this node's storage statistics for each topic. */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
-import type { Retention } from "../../state-machine/command.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import type { TopicRef } from "../../state-machine/message.js";
-import { type TopicRange, topicSteps } from "../../state-machine/topics/topic-steps.js";
-import type { ReadableStore } from "../../store/message-store.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.ts";
+import type { Retention } from "../../state-machine/command.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import type { TopicRef } from "../../state-machine/message.ts";
+import { type TopicRange, topicSteps } from "../../state-machine/topics/topic-steps.ts";
+import type { ReadableStore } from "../../store/message-store.ts";
 
 /** A topic as GET /topics shows it. */
 export interface TopicView extends TopicRef {

@@ -2,8 +2,8 @@
  * Reads a page of stored messages, skipping those that have expired. If that leaves the page short, it reads
  * further, so that a request such as `last=10` is served in one page.
  */
-import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
-import type { PageStore, ReadPage, ReadQuery } from "../../store/message-store.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.ts";
+import type { PageStore, ReadPage, ReadQuery } from "../../store/message-store.ts";
 
 /**
  * The maximum number of store reads for filling one page of message history. Expired messages are skipped, so

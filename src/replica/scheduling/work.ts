@@ -2,7 +2,7 @@
  * Measures writes by what they cost a node. The unit is the work for one byte of payload, and the other weights
  * follow from the CPU time for large messages, for batches of tiny ones, and for single small ones.
  */
-import type { Command } from "../../state-machine/command.js";
+import type { Command } from "../../state-machine/command.ts";
 
 const MESSAGE_WORK = 200;
 const COMMAND_WORK = 300;

@@ -6,10 +6,10 @@
  * 2. Otherwise, a sender still writes at once while it stays within its share of the current round.
  * 3. The others wait, and get turns in fair order (fair-order.ts) whenever the queue has room.
  */
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Ledger } from "../admission/ledger.js";
-import { FairOrder, Flow } from "./fair-order.js";
-import { QueueLimit } from "./queue-limit.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Ledger } from "../admission/ledger.ts";
+import { FairOrder, Flow } from "./fair-order.ts";
+import { QueueLimit } from "./queue-limit.ts";
 
 /** A turn has at least this much work, so that a stream of small messages is not paused after each. */
 const TURN_WORK = 32 * 1024;

@@ -1,8 +1,8 @@
 /** A batch of commands that is proposed to Raft, and the callers that wait for its results. */
 
-import { markOutlivedLeader, markOverdue } from "../../commands/patch-header.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Reservation } from "../admission/ledger.js";
+import { markOutlivedLeader, markOverdue } from "../../commands/patch-header.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Reservation } from "../admission/ledger.ts";
 
 /** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;

@@ -10,10 +10,10 @@
  * 2. It applies none of its own batches, and they are lost, and not just waiting in a long queue.
  */
 
-import { Wait } from "../../../common/wait.js";
-import { EnvelopeEncoder } from "../../commands/encode.js";
-import type { Applied } from "../../state-machine/effects.js";
-import type { SubmitterOptions } from "./submitter-options.js";
+import { Wait } from "../../../common/wait.ts";
+import { EnvelopeEncoder } from "../../commands/encode.ts";
+import type { Applied } from "../../state-machine/effects.ts";
+import type { SubmitterOptions } from "./submitter-options.ts";
 
 /**
  * The initial time to wait for a proposed batch of commands to be applied before proposing it to Raft again.

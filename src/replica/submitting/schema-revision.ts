@@ -4,11 +4,11 @@
  * so the node can check the commands again and propose them in their old order.
  */
 
-import { decodeEnvelope } from "../../commands/decode.js";
-import { EnvelopeEncoder } from "../../commands/encode.js";
-import type { Command } from "../../state-machine/command.js";
-import type { WhenInvalid } from "../admission/ledger.js";
-import type { Batch } from "./batch.js";
+import { decodeEnvelope } from "../../commands/decode.ts";
+import { EnvelopeEncoder } from "../../commands/encode.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { WhenInvalid } from "../admission/ledger.ts";
+import type { Batch } from "./batch.ts";
 
 export interface SchemaCheck {
   /** The revision of the schemas that `checked` uses now. */

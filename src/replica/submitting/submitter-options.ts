@@ -1,10 +1,10 @@
 /** What the submitter needs from its node. */
 
-import type { Clock } from "../../base/runtime/clock.js";
-import type { DurationHistogram } from "../../base/runtime/metrics.js";
-import type { AdmissionControl } from "../admission/admission.js";
-import type { Ledger } from "../admission/ledger.js";
-import type { SchemaCheck } from "./schema-revision.js";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { DurationHistogram } from "../../base/runtime/metrics.ts";
+import type { AdmissionControl } from "../admission/admission.ts";
+import type { Ledger } from "../admission/ledger.ts";
+import type { SchemaCheck } from "./schema-revision.ts";
 
 export interface SubmitterOptions {
   /** This node's id. */

@@ -8,18 +8,18 @@
  * deadline, its commands are not executed.
  */
 
-import { ERROR_CODES, type ErrorCode, FatalError } from "../../base/errors.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import { EnvelopeEncoder } from "../../commands/encode.js";
-import type { Command, Deadline } from "../../state-machine/command.js";
-import { type Applied, type CommandResult, LATE } from "../../state-machine/effects.js";
-import type { Reservation } from "../admission/ledger.js";
-import { messagesIn, workOf } from "../scheduling/work.js";
-import { WriteScheduler } from "../scheduling/write-scheduler.js";
-import { type Ahead, type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
-import { CHECK_MS, CommitProgress } from "./commit-progress.js";
-import { checkAgain } from "./schema-revision.js";
-import type { SubmitterOptions } from "./submitter-options.js";
+import { ERROR_CODES, type ErrorCode, FatalError } from "../../base/errors.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { EnvelopeEncoder } from "../../commands/encode.ts";
+import type { Command, Deadline } from "../../state-machine/command.ts";
+import { type Applied, type CommandResult, LATE } from "../../state-machine/effects.ts";
+import type { Reservation } from "../admission/ledger.ts";
+import { messagesIn, workOf } from "../scheduling/work.ts";
+import { WriteScheduler } from "../scheduling/write-scheduler.ts";
+import { type Ahead, type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.ts";
+import { CHECK_MS, CommitProgress } from "./commit-progress.ts";
+import { checkAgain } from "./schema-revision.ts";
+import type { SubmitterOptions } from "./submitter-options.ts";
 
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;

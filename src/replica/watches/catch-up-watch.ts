@@ -3,12 +3,12 @@
  * leader, because only the leader knows how much is left.
  */
 
-import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import { formatBytes } from "../../../common/format.js";
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
+import type { MemberCatchUp } from "../../../cluster/catch-ups.ts";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { formatBytes } from "../../../common/format.ts";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
 
 const ASK_MS = 500;
 /**

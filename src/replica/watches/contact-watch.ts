@@ -6,11 +6,11 @@
  * The check's small messages pass a link that drops large packets. So each period also asks `CommitProgress` whether
  * writes are stuck. The submitter resends a batch until it is applied, so that state ends without a client's request.
  */
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { NodeStatus } from "../broker.js";
-import type { Submitter } from "../submitting/submitter.js";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { NodeStatus } from "../broker.ts";
+import type { Submitter } from "../submitting/submitter.ts";
 
 export interface ContactWatchOptions {
   /** Resolves when this process has applied all that was committed before the call. */

@@ -9,10 +9,10 @@
  * the format version.
  */
 import { createHash } from "node:crypto";
-import { isCount, objectFields, parseJson } from "../../../cluster/log/snapshot-meta.js";
-import { FatalError } from "../../base/errors.js";
-import { STATE_FILE } from "../../replica/applying/state-file.js";
-import { parseStoreFileName } from "../../store/messages/format/segment-format.js";
+import { isCount, objectFields, parseJson } from "../../../cluster/log/snapshot-meta.ts";
+import { FatalError } from "../../base/errors.ts";
+import { STATE_FILE } from "../../replica/applying/state-file.ts";
+import { parseStoreFileName } from "../../store/messages/format/segment-format.ts";
 
 export const BACKUP_VERSION = 1;
 export const BACKUP_MAGIC: Buffer = Buffer.from("jangada backup\n");

@@ -2,26 +2,26 @@
 import { existsSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { lockDirectory } from "../../../cluster/log/directory-lock.js";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { checkLog } from "../../../cluster/log/recovery.js";
-import { readWhole, unlessMissing } from "../../../common/disk.js";
-import { asError, DAMAGE_REMEDY, isDamage, unlessDamaged } from "../../../common/errors.js";
-import { nodeDisk as disk } from "../../../common/node-disk.js";
-import { markIn } from "../../replica/applying/stored-mark.js";
-import { GROUP, NAMES } from "../../replica/directory/data-directory.js";
-import { parseIdentity } from "../../replica/directory/node-identity.js";
-import type { StoreMark } from "../../store/message-store.js";
+import { lockDirectory } from "../../../cluster/log/directory-lock.ts";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { checkLog } from "../../../cluster/log/recovery.ts";
+import { readWhole, unlessMissing } from "../../../common/disk.ts";
+import { asError, DAMAGE_REMEDY, isDamage, unlessDamaged } from "../../../common/errors.ts";
+import { nodeDisk as disk } from "../../../common/node-disk.ts";
+import { markIn } from "../../replica/applying/stored-mark.ts";
+import { GROUP, NAMES } from "../../replica/directory/data-directory.ts";
+import { parseIdentity } from "../../replica/directory/node-identity.ts";
+import type { StoreMark } from "../../store/message-store.ts";
 import {
   parseStoreFileName,
   storeCorrupt,
   storeFileName,
-} from "../../store/messages/format/segment-format.js";
-import { decodeTrims, isDropped, NO_TRIMS } from "../../store/messages/format/trims.js";
-import { checkStoreFile } from "../../store/messages/recovery/file-check.js";
-import { CURRENT, INCOMING } from "../../store/messages/recovery/replacement.js";
-import { SealedIndex } from "../../store/messages/segments/sealed-index.js";
-import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
+} from "../../store/messages/format/segment-format.ts";
+import { decodeTrims, isDropped, NO_TRIMS } from "../../store/messages/format/trims.ts";
+import { checkStoreFile } from "../../store/messages/recovery/file-check.ts";
+import { CURRENT, INCOMING } from "../../store/messages/recovery/replacement.ts";
+import { SealedIndex } from "../../store/messages/segments/sealed-index.ts";
+import { LmdbStateStore } from "../../store/state/lmdb-state-store.ts";
 
 export interface CheckedPart {
   readonly part: string;

@@ -1,6 +1,6 @@
 /** Keeps a running backup from taking a node's disk to the point at which the node rejects writes. */
-import { diskBounds } from "../../base/limits/limits.js";
-import type { DiskSpace } from "../../store/file-system.js";
+import { diskBounds } from "../../base/limits/limits.ts";
+import type { DiskSpace } from "../../store/file-system.ts";
 
 /**
  * Returns the free bytes at which a backup has to stop, given the node's disk as it was when the backup began.

@@ -7,17 +7,17 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
-import type { RaftNode } from "../../../cluster/node.js";
-import { type Disk, readWhole, writeAtomically } from "../../../common/disk.js";
-import { asError } from "../../../common/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import { NodeQuery } from "../../replica/peers/node-query.js";
-import { peerLinks } from "../../replica/peers/peer-links.js";
-import type { OverviewSection } from "../overview/base/report.js";
-import { backupFailureProblem, backupProblems } from "../overview/health/storage.js";
-import type { MemberService } from "../service.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { type Disk, readWhole, writeAtomically } from "../../../common/disk.ts";
+import { asError } from "../../../common/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import { NodeQuery } from "../../replica/peers/node-query.ts";
+import { peerLinks } from "../../replica/peers/peer-links.ts";
+import type { OverviewSection } from "../overview/base/report.ts";
+import { backupFailureProblem, backupProblems } from "../overview/health/storage.ts";
+import type { MemberService } from "../service.ts";
 
 export interface LastBackupOptions {
   readonly nodeId: string;

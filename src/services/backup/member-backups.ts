@@ -1,16 +1,16 @@
 /** Serves a member's backups: estimates their size, sends them, and aborts one that would fill the disk. */
-import { formatBytes } from "../../../common/format.js";
-import { JangadaError } from "../../base/errors.js";
-import { diskBounds } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import { stateFileBytes } from "../../replica/applying/state-file.js";
-import type { DiskSpace } from "../../store/file-system.js";
-import type { StateView } from "../../store/state/state-store.js";
-import type { WriteBytes } from "./backup-file.js";
-import { backupFloor } from "./free-space.js";
-import type { LastBackup } from "./last-backup.js";
-import { takeBackup } from "./take-backup.js";
+import { formatBytes } from "../../../common/format.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { diskBounds } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import { stateFileBytes } from "../../replica/applying/state-file.ts";
+import type { DiskSpace } from "../../store/file-system.ts";
+import type { StateView } from "../../store/state/state-store.ts";
+import type { WriteBytes } from "./backup-file.ts";
+import { backupFloor } from "./free-space.ts";
+import type { LastBackup } from "./last-backup.ts";
+import { takeBackup } from "./take-backup.ts";
 
 /** What a client needs in order to make room for a backup before it asks for one. */
 export interface BackupEstimate {

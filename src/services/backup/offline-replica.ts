@@ -1,15 +1,15 @@
 /** Operations on the stores of a stopped node, shared by the `restore` and `recover` commands. */
 import { open } from "node:fs/promises";
 import { dirname } from "node:path";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { limits } from "../../base/limits/limits.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
-import { Replica } from "../../replica/applying/replica.js";
-import { GROUP } from "../../replica/directory/data-directory.js";
-import { EventIds } from "../../replica/reading/event-id.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { SegmentStore } from "../../store/segment-store.js";
-import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { givenMemory } from "../../base/runtime/given-memory.ts";
+import { Replica } from "../../replica/applying/replica.ts";
+import { GROUP } from "../../replica/directory/data-directory.ts";
+import { EventIds } from "../../replica/reading/event-id.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { SegmentStore } from "../../store/segment-store.ts";
+import { LmdbStateStore } from "../../store/state/lmdb-state-store.ts";
 
 /** A summary of the replicated state, which is shown to the operator. */
 export interface Contents {

@@ -4,15 +4,15 @@
  * moved into place with a single rename.
  */
 import { join } from "node:path";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import { assertNotWindows, lockDirectory } from "../../../cluster/log/directory-lock.js";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { FatalError } from "../../base/errors.js";
-import { GROUP, NAMES } from "../../replica/directory/data-directory.js";
-import { fileSystemWarnings } from "../../store/file-system.js";
-import type { BackupHeader, BackupReader } from "./backup-file.js";
-import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import { assertNotWindows, lockDirectory } from "../../../cluster/log/directory-lock.ts";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { FatalError } from "../../base/errors.ts";
+import { GROUP, NAMES } from "../../replica/directory/data-directory.ts";
+import { fileSystemWarnings } from "../../store/file-system.ts";
+import type { BackupHeader, BackupReader } from "./backup-file.ts";
+import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.ts";
 
 /**
  * Restores a backup into the data directory `root`. `header` must already have been read from `reader`.

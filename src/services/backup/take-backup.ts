@@ -2,20 +2,20 @@
  * Streams a backup of a running node. Like a Raft snapshot, the backup holds the state and messages as of one
  * log entry. It is not written to the node's disk, so it needs no free space there.
  */
-import { readFully } from "../../../common/disk.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { JangadaError } from "../../base/errors.js";
-import { systemClock } from "../../base/runtime/clock.js";
-import { version } from "../../base/runtime/package.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import { storeCorrupt } from "../../store/messages/format/segment-format.js";
+import { readFully } from "../../../common/disk.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { systemClock } from "../../base/runtime/clock.ts";
+import { version } from "../../base/runtime/package.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import { storeCorrupt } from "../../store/messages/format/segment-format.ts";
 import {
   BACKUP_VERSION,
   type BackupHeader,
   BackupWriter,
   PAYLOAD_BYTES_MAX,
   type WriteBytes,
-} from "./backup-file.js";
+} from "./backup-file.ts";
 
 /**
  * Writes a backup of the replica to `send`. The backup includes every entry applied before this call, and no

@@ -4,15 +4,15 @@
  * webhooks and bridges. An idle consumer uses no timer.
  */
 
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import { type Effect, isSameOwner } from "../../state-machine/effects.js";
-import { QueueMaintenance } from "../queues/maintenance.js";
-import { ConsumerWork } from "./maintenance.js";
-import type { ConsumerParts } from "./parts.js";
-import { warnOfPausedPushes } from "./paused-pushes.js";
-import { Pulls } from "./pulls.js";
-import { Pusher, type RunBridge } from "./pusher.js";
-import type { PushSender } from "./sender.js";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
+import { type Effect, isSameOwner } from "../../state-machine/effects.ts";
+import { QueueMaintenance } from "../queues/maintenance.ts";
+import { ConsumerWork } from "./maintenance.ts";
+import type { ConsumerParts } from "./parts.ts";
+import { warnOfPausedPushes } from "./paused-pushes.ts";
+import { Pulls } from "./pulls.ts";
+import { Pusher, type RunBridge } from "./pusher.ts";
+import type { PushSender } from "./sender.ts";
 
 export class ConsumerService {
   readonly pulls: Pulls;

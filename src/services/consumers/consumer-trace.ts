@@ -1,14 +1,14 @@
 /** Derives what became of a message at a consumer, webhook or bridge. See src/services/trace/. */
-import { consumerOfDeadTopic, filterMatches } from "../../base/topic-names/topic-name.js";
+import { consumerOfDeadTopic, filterMatches } from "../../base/topic-names/topic-name.ts";
 import {
   type Consumer,
   type ConsumersView,
   isBridgeDestination,
   sessionNumberOf,
-} from "../../state-machine/consumers/consumer-view.js";
-import { type Drop, findDrop } from "../../state-machine/drops.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { ReaderList } from "../trace/trace.js";
+} from "../../state-machine/consumers/consumer-view.ts";
+import { type Drop, findDrop } from "../../state-machine/drops.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { ReaderList } from "../trace/trace.ts";
 import {
   CLOCK_SPREAD_MS,
   isUnconfirmedRecorded,
@@ -19,7 +19,7 @@ import {
   type Verdict,
   verdictOfDrop,
   verdictOfPassed,
-} from "../trace/verdict.js";
+} from "../trace/verdict.ts";
 
 const WITHHELD = "It waits until the consumer's user and one of its workers may read the topic.";
 

@@ -2,11 +2,11 @@
  * The interface through which the HTTP server reads from consumers. Changes to a consumer are submitted
  * separately through `Broker.submit`, as `put-consumer` and `delete-consumer` commands.
  */
-import type { Identity } from "../../base/access/model.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { RequestHolders } from "../requests/replies.js";
-import type { PushSender } from "./sender.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { RequestHolders } from "../requests/replies.ts";
+import type { PushSender } from "./sender.ts";
 
 /**
  * One attempt to deliver a message from a consumer's queue, to a client that pulls it or to a webhook. When a

@@ -1,12 +1,12 @@
 /** Decides, just before a job is delivered, whether its consumer should still get the message. */
-import { matchesAny, NO_FILTERS } from "../../state-machine/consumers/consumer-permissions.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { Original } from "../../state-machine/dead-letters/letter-format.js";
-import type { Lease } from "../../state-machine/effects.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { hasExpired, originalAt } from "../queues/reading.js";
-import { keptReasonOf, obstacleTo } from "./obstacles.js";
-import type { ConsumerParts } from "./parts.js";
+import { matchesAny, NO_FILTERS } from "../../state-machine/consumers/consumer-permissions.ts";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
+import type { Original } from "../../state-machine/dead-letters/letter-format.ts";
+import type { Lease } from "../../state-machine/effects.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { hasExpired, originalAt } from "../queues/reading.ts";
+import { keptReasonOf, obstacleTo } from "./obstacles.ts";
+import type { ConsumerParts } from "./parts.ts";
 
 /** How a lease ends without a delivery. `reason` is stored in the dead letter if the outcome is "dead". */
 export interface Undelivered {

@@ -1,14 +1,14 @@
 /** Presents a consumer to the code that lists, redrives and discards failed jobs. */
-import { limits } from "../../base/limits/limits.js";
+import { limits } from "../../base/limits/limits.ts";
 import {
   type Consumer,
   deadTopicOf,
   isBridgeDestination,
-} from "../../state-machine/consumers/consumer-view.js";
-import { bodyBytes } from "../../state-machine/message.js";
-import type { JobQueue, PushHistory } from "../queues/job-queue.js";
-import { traceUnfinished } from "./consumer-trace.js";
-import { obstacleTo } from "./obstacles.js";
+} from "../../state-machine/consumers/consumer-view.ts";
+import { bodyBytes } from "../../state-machine/message.ts";
+import type { JobQueue, PushHistory } from "../queues/job-queue.ts";
+import { traceUnfinished } from "./consumer-trace.ts";
+import { obstacleTo } from "./obstacles.ts";
 
 function pushesOf(consumer: Consumer, number: number): PushHistory | undefined {
   const { settings, failingSinceMs } = consumer;

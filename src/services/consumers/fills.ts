@@ -3,20 +3,20 @@
  * them to the consumer's delivery queue.
  */
 
-import { limits } from "../../base/limits/limits.js";
-import type { FillCommand, FillLanesCommand, JobSource, LaneFill } from "../../state-machine/command.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { FillCommand, FillLanesCommand, JobSource, LaneFill } from "../../state-machine/command.ts";
 import {
   type Consumer,
   type ConsumerJob,
   deadTopicOf,
   sessionNumberOf,
-} from "../../state-machine/consumers/consumer-view.js";
-import { originalOf } from "../../state-machine/dead-letters/letter-format.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
-import type { TopicSelection } from "../../store/message-store.js";
-import { filterSetOf } from "../../topics/filter-set.js";
-import { hasExpired, readPage } from "../queues/reading.js";
-import type { ConsumerParts } from "./parts.js";
+} from "../../state-machine/consumers/consumer-view.ts";
+import { originalOf } from "../../state-machine/dead-letters/letter-format.ts";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.ts";
+import type { TopicSelection } from "../../store/message-store.ts";
+import { filterSetOf } from "../../topics/filter-set.ts";
+import { hasExpired, readPage } from "../queues/reading.ts";
+import type { ConsumerParts } from "./parts.ts";
 
 /**
  * Limits on one refill of a consumer's delivery queue from the message store. A refill covers at most

@@ -1,10 +1,10 @@
 /** Finds out whether a request is among the jobs that a worker's consumers have leased. */
-import type { Identity } from "../../base/access/model.js";
-import { type ConsumerJob, mayPull } from "../../state-machine/consumers/consumer-view.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
-import { originalAt, readJobs } from "../queues/reading.js";
-import type { RequestHolders } from "../requests/replies.js";
-import type { ConsumerParts } from "./parts.js";
+import type { Identity } from "../../base/access/model.ts";
+import { type ConsumerJob, mayPull } from "../../state-machine/consumers/consumer-view.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
+import { originalAt, readJobs } from "../queues/reading.ts";
+import type { RequestHolders } from "../requests/replies.ts";
+import type { ConsumerParts } from "./parts.ts";
 
 interface JobTopics {
   readonly topic: string;

@@ -2,14 +2,14 @@
  * The leader's background work for consumers: it refills their delivery queues with stored messages, and
  * writes their dead letters. Both tasks need to read the message store.
  */
-import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.js";
-import { letterOf } from "../../state-machine/dead-letters/letter-format.js";
-import { type QueueWork, submitWork } from "../queues/maintenance.js";
-import { originalAt, readJobs } from "../queues/reading.js";
-import { readFill, readLanes } from "./fills.js";
-import type { ConsumerParts } from "./parts.js";
+import { JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.ts";
+import { letterOf } from "../../state-machine/dead-letters/letter-format.ts";
+import { type QueueWork, submitWork } from "../queues/maintenance.ts";
+import { originalAt, readJobs } from "../queues/reading.ts";
+import { readFill, readLanes } from "./fills.ts";
+import type { ConsumerParts } from "./parts.ts";
 
 const LETTERS_MAX = 256;
 const JOBS_MEMORY_FULL =

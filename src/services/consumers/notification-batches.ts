@@ -1,9 +1,9 @@
 /** Groups the waiting jobs of a webhook with a preset into notifications, and tells when each is due. */
-import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.js";
-import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.js";
-import { ruleOfTopic } from "./notification-text.js";
-import type { ConsumerParts } from "./parts.js";
-import { RuleSchedule, type WaitingTopic } from "./rule-schedule.js";
+import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.ts";
+import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.ts";
+import { ruleOfTopic } from "./notification-text.ts";
+import type { ConsumerParts } from "./parts.ts";
+import { RuleSchedule, type WaitingTopic } from "./rule-schedule.ts";
 
 /** The maximum total size of the messages that are read for one notification, unless it has only one. */
 const BATCH_BYTES_MAX = 8 * 1024 * 1024;

@@ -1,13 +1,13 @@
 /** Writes the text of one notification about several messages, within the service's length limit. */
-import { formatCount } from "../../../common/format.js";
-import type { Preset } from "../../../common/notification-presets.js";
-import { takenAtMs } from "../../../common/reading-order.js";
-import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.js";
-import { CURRENT_MS_MAX, sanitize } from "../../state-machine/alarms/alarm-message.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readingTimesOf } from "../../state-machine/reading-times.js";
-import type { Dates } from "../../state-machine/stream/calendar.js";
-import { FLAPPING_DELAY_MS } from "./rule-schedule.js";
+import { formatCount } from "../../../common/format.ts";
+import type { Preset } from "../../../common/notification-presets.ts";
+import { takenAtMs } from "../../../common/reading-order.ts";
+import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.ts";
+import { CURRENT_MS_MAX, sanitize } from "../../state-machine/alarms/alarm-message.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readingTimesOf } from "../../state-machine/reading-times.ts";
+import type { Dates } from "../../state-machine/stream/calendar.ts";
+import { FLAPPING_DELAY_MS } from "./rule-schedule.ts";
 
 /** The maximum number of entries that a notification lists. The others are only counted. */
 const ENTRIES_MAX = 100;

@@ -5,26 +5,26 @@
  * Jobs stay leased until the service has accepted their notification. That keeps each topic's changes in
  * order, and after a failover the next leader sends whatever was waiting.
  */
-import type { Preset } from "../../../common/notification-presets.js";
-import { limits } from "../../base/limits/limits.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import { isRaising } from "../../state-machine/alarms/alarm-message.js";
-import type { JobAcknowledgement } from "../../state-machine/command.js";
-import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.js";
-import type { Original } from "../../state-machine/dead-letters/letter-format.js";
-import { leaseOf } from "../../state-machine/effects.js";
-import { submit } from "../queues/parts.js";
-import { readJobs } from "../queues/reading.js";
-import { evaluateLease } from "./evaluate-lease.js";
-import { type Batch, batchesOf } from "./notification-batches.js";
-import { notificationText } from "./notification-text.js";
-import { ackOf, beforeRetry, pushReportOf } from "./parts.js";
-import { ENDPOINT_DOWN, ENDPOINT_GONE, type Shared, wakeBlocked } from "./push-run.js";
-import type { RuleSchedule } from "./rule-schedule.js";
-import type { PushOutcome } from "./sender.js";
-import { Slowdown } from "./slowdown.js";
-import { Throttle } from "./throttle.js";
+import type { Preset } from "../../../common/notification-presets.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { isRaising } from "../../state-machine/alarms/alarm-message.ts";
+import type { JobAcknowledgement } from "../../state-machine/command.ts";
+import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.ts";
+import type { Original } from "../../state-machine/dead-letters/letter-format.ts";
+import { leaseOf } from "../../state-machine/effects.ts";
+import { submit } from "../queues/parts.ts";
+import { readJobs } from "../queues/reading.ts";
+import { evaluateLease } from "./evaluate-lease.ts";
+import { type Batch, batchesOf } from "./notification-batches.ts";
+import { notificationText } from "./notification-text.ts";
+import { ackOf, beforeRetry, pushReportOf } from "./parts.ts";
+import { ENDPOINT_DOWN, ENDPOINT_GONE, type Shared, wakeBlocked } from "./push-run.ts";
+import type { RuleSchedule } from "./rule-schedule.ts";
+import type { PushOutcome } from "./sender.ts";
+import { Slowdown } from "./slowdown.ts";
+import { Throttle } from "./throttle.ts";
 
 /** The maximum rate at which waiting messages are grouped by alarm rule. Each scan may sort thousands. */
 const SCANS_PER_SECOND = 10;

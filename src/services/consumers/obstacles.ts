@@ -1,9 +1,9 @@
 /** Tells why a consumer cannot deliver a message that it had accepted, in words for an operator. */
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
-import { expiryObstacle, quotedTopic } from "../queues/obstacles.js";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
+import { expiryObstacle, quotedTopic } from "../queues/obstacles.ts";
 
 const NOT_REDRIVEN = "not redriven, because ";
 const FAILURE = "; its last failure: ";

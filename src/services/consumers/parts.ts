@@ -2,11 +2,11 @@
  * The dependencies of the code that delivers messages to consumers, such as the node's broker, message store
  * and clock.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
-import type { Lease, SessionOwner } from "../../state-machine/effects.js";
-import { type QueueParts, RETRY_MS } from "../queues/parts.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.ts";
+import type { Lease, SessionOwner } from "../../state-machine/effects.ts";
+import { type QueueParts, RETRY_MS } from "../queues/parts.ts";
 
 export interface ConsumerParts extends QueueParts {
   readonly broker: QueueParts["broker"] & Pick<NodeBroker, "head" | "writes">;

@@ -1,6 +1,6 @@
 /** The startup warning about paused webhooks and bridges. */
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
 
 const NAMES_MAX = 20;
 

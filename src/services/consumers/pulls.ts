@@ -2,22 +2,22 @@
  * Serves the clients that pull messages from a consumer's queue through this node. It reserves messages for
  * each request through Raft, loads them from the store, and submits the clients' acknowledgements.
  */
-import type { Identity } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { JobAcknowledgement } from "../../state-machine/command.js";
-import { deniedAmong, isSameList, NO_FILTERS } from "../../state-machine/consumers/consumer-permissions.js";
-import { type Consumer, mayPull } from "../../state-machine/consumers/consumer-view.js";
-import type { Effect, Lease } from "../../state-machine/effects.js";
-import { submit } from "../queues/parts.js";
-import { readJobs } from "../queues/reading.js";
-import type { AckRequest, ConsumerPort, JobDelivery, Pull, PullRequest } from "./consumers.js";
-import { evaluateLease } from "./evaluate-lease.js";
-import { HeldRequests } from "./held-requests.js";
-import { ackOf, type ConsumerParts, sanitizeReason } from "./parts.js";
-import { formatReceipt, parseReceipt } from "./receipt.js";
-import type { PushSender } from "./sender.js";
+import type { Identity } from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { JobAcknowledgement } from "../../state-machine/command.ts";
+import { deniedAmong, isSameList, NO_FILTERS } from "../../state-machine/consumers/consumer-permissions.ts";
+import { type Consumer, mayPull } from "../../state-machine/consumers/consumer-view.ts";
+import type { Effect, Lease } from "../../state-machine/effects.ts";
+import { submit } from "../queues/parts.ts";
+import { readJobs } from "../queues/reading.ts";
+import type { AckRequest, ConsumerPort, JobDelivery, Pull, PullRequest } from "./consumers.ts";
+import { evaluateLease } from "./evaluate-lease.ts";
+import { HeldRequests } from "./held-requests.ts";
+import { ackOf, type ConsumerParts, sanitizeReason } from "./parts.ts";
+import { formatReceipt, parseReceipt } from "./receipt.ts";
+import type { PushSender } from "./sender.ts";
 
 /**
  * How long a consumer's client is kept waiting for the leader's background work. A pull waits for stored

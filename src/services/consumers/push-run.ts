@@ -3,28 +3,28 @@
  * decides which messages to send next, and whether a failure uses up one of a message's delivery attempts.
  */
 
-import { limits } from "../../base/limits/limits.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import { givenBounds } from "../../base/runtime/given-memory.js";
-import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
+import { limits } from "../../base/limits/limits.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { givenBounds } from "../../base/runtime/given-memory.ts";
+import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.ts";
 import {
   backoffMs,
   type Consumer,
   type ConsumerJob,
   hasOwnRetries,
-} from "../../state-machine/consumers/consumer-view.js";
-import { type Lease, leaseOf } from "../../state-machine/effects.js";
-import { copyMessage } from "../../state-machine/message.js";
-import { submit } from "../queues/parts.js";
-import { hasExpired, readJobs } from "../queues/reading.js";
-import { evaluateLease, type Undelivered } from "./evaluate-lease.js";
-import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "./parts.js";
-import { RefusalRatio } from "./refusal-ratio.js";
-import type { PushOutcome, PushSender } from "./sender.js";
-import { SentMessages } from "./sent-messages.js";
-import { Slowdown } from "./slowdown.js";
-import { Throttle } from "./throttle.js";
+} from "../../state-machine/consumers/consumer-view.ts";
+import { type Lease, leaseOf } from "../../state-machine/effects.ts";
+import { copyMessage } from "../../state-machine/message.ts";
+import { submit } from "../queues/parts.ts";
+import { hasExpired, readJobs } from "../queues/reading.ts";
+import { evaluateLease, type Undelivered } from "./evaluate-lease.ts";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "./parts.ts";
+import { RefusalRatio } from "./refusal-ratio.ts";
+import type { PushOutcome, PushSender } from "./sender.ts";
+import { SentMessages } from "./sent-messages.ts";
+import { Slowdown } from "./slowdown.ts";
+import { Throttle } from "./throttle.ts";
 
 /**
  * The fraction of the node's concurrent push capacity that one consumer may use, so that a hanging endpoint

@@ -5,14 +5,14 @@
  * assigns the consumer's messages to this process, including those that the previous owner had not finished.
  * Late acknowledgements from that owner are ignored.
  */
-import { PRESETS, type PresetName } from "../../../common/notification-presets.js";
-import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
-import { isSameOwner } from "../../state-machine/effects.js";
-import { submit } from "../queues/parts.js";
-import { Notifier } from "./notifier.js";
-import { beforeRetry, type ConsumerParts } from "./parts.js";
-import { Load, PushRun, type Shared } from "./push-run.js";
-import type { PushSender } from "./sender.js";
+import { PRESETS, type PresetName } from "../../../common/notification-presets.ts";
+import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.ts";
+import { isSameOwner } from "../../state-machine/effects.ts";
+import { submit } from "../queues/parts.ts";
+import { Notifier } from "./notifier.ts";
+import { beforeRetry, type ConsumerParts } from "./parts.ts";
+import { Load, PushRun, type Shared } from "./push-run.ts";
+import type { PushSender } from "./sender.ts";
 
 /**
  * A webhook consumer or MQTT bridge that is delivering messages from this process. It runs until another

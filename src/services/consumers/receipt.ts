@@ -5,8 +5,8 @@
  * The last three parts are numbers, which may be reused after a backup is restored. The stream tag is a
  * random id that changes on a restore, so an old receipt cannot acknowledge the wrong message.
  */
-import { JangadaError } from "../../base/errors.js";
-import type { Lease } from "../../state-machine/effects.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { Lease } from "../../state-machine/effects.ts";
 
 export interface Receipt extends Pick<Lease, "number" | "lease"> {
   readonly tag: string;

@@ -10,8 +10,8 @@
  *   Sending it earlier would make the next raise urgent again.
  * - If it is still true, the changes since are repeats, which a token bucket limits.
  */
-import { limits } from "../../base/limits/limits.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
+import { limits } from "../../base/limits/limits.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
 
 /** The pauses after a rule's first and second notification. All later pauses last `PAUSE_MS_MAX`. */
 const FIRST_PAUSES_MS = [5_000, 20_000];

@@ -2,10 +2,10 @@
  * The interface for delivering one message to a push consumer's destination. The caller handles retries,
  * ordering and outages.
  */
-import type { PresetName } from "../../../common/notification-presets.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { Dates } from "../../state-machine/stream/calendar.js";
+import type { PresetName } from "../../../common/notification-presets.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { Dates } from "../../state-machine/stream/calendar.ts";
 
 export interface Push {
   /** The message. Its publisher is null if the consumer's user may not see it. */

@@ -2,9 +2,9 @@
  * Remembers which messages a bridge or a webhook may have sent. One lease can cover several attempts, for example
  * across a reconnect, so only the sending process knows that a skipped message has never left it.
  */
-import type { JobAcknowledgement } from "../../state-machine/command.js";
-import type { Lease } from "../../state-machine/effects.js";
-import { ackOf, type ConsumerParts } from "./parts.js";
+import type { JobAcknowledgement } from "../../state-machine/command.ts";
+import type { Lease } from "../../state-machine/effects.ts";
+import { ackOf, type ConsumerParts } from "./parts.ts";
 
 export class SentMessages {
   /** No message after this position has been sent. Another process may have sent those from before the start. */

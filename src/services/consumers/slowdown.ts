@@ -2,7 +2,7 @@
  * Adapts the interval between a webhook's requests to the endpoint's rate limit. A 429 response doubles the
  * interval, and each success shortens it by a tenth.
  */
-import type { Clock } from "../../base/runtime/clock.js";
+import type { Clock } from "../../base/runtime/clock.ts";
 
 const FIRST_INTERVAL_MS = 250;
 const INTERVAL_MS_MAX = 15_000;

@@ -1,5 +1,5 @@
 /** A rate limiter that evenly spaces the messages sent by a webhook or a bridge. */
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 
 export class Throttle {
   readonly #clock: Clock;

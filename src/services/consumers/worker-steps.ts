@@ -2,14 +2,14 @@
  * The upgrade step of a consumer that names no workers. Before cluster version 12, the readers of its topics
  * could pull its jobs.
  */
-import { quoted } from "../../../common/format.js";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { isImpliedGroup } from "../../base/access/check.js";
-import { covers, expand } from "../../base/access/filters.js";
-import { ADMINS, ANONYMOUS, ANONYMOUS_IDENTITY, type Identity } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { type Consumer, pullsOnlyAsReader } from "../../state-machine/consumers/consumer-view.js";
-import type { UpgradeStep } from "../security/upgrade-steps.js";
+import { quoted } from "../../../common/format.ts";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { isImpliedGroup } from "../../base/access/check.ts";
+import { covers, expand } from "../../base/access/filters.ts";
+import { ADMINS, ANONYMOUS, ANONYMOUS_IDENTITY, type Identity } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { type Consumer, pullsOnlyAsReader } from "../../state-machine/consumers/consumer-view.ts";
+import type { UpgradeStep } from "../security/upgrade-steps.ts";
 
 export type Step = Pick<UpgradeStep, "cause" | "command">;
 

@@ -3,15 +3,15 @@
  * In the background, only message rates and latencies are sampled periodically.
  */
 
-import { systemScheduler } from "../../../common/scheduler.js";
-import { highest, RANKED_PER_CHECK, TopN } from "../../../common/top-n.js";
-import type { MemoryUse } from "../../base/limits/limits.js";
-import { version } from "../../base/runtime/package.js";
-import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import type { NodeStatus } from "../../replica/broker.js";
-import { NEWEST_CLUSTER_VERSION, STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
-import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
-import type { Gate } from "../security/gate.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { highest, RANKED_PER_CHECK, TopN } from "../../../common/top-n.ts";
+import type { MemoryUse } from "../../base/limits/limits.ts";
+import { version } from "../../base/runtime/package.ts";
+import { isImportedTopic } from "../../base/topic-names/imported-topic.ts";
+import type { NodeStatus } from "../../replica/broker.ts";
+import { NEWEST_CLUSTER_VERSION, STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
+import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.ts";
+import type { Gate } from "../security/gate.ts";
 import {
   addedRates,
   type ClientRow,
@@ -20,14 +20,14 @@ import {
   type OverviewProblem,
   type OverviewReport,
   type OverviewSection,
-} from "./base/report.js";
-import { clusterVersionProblems } from "./health/cluster-version.js";
-import { consumerProblems, consumerRows } from "./health/consumers.js";
-import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";
-import { GroupEndings } from "./health/group-endings.js";
-import { groupProblems, isOnlyWorker } from "./health/groups.js";
-import { issuerProblems } from "./health/issuers.js";
-import { missingFieldProblems } from "./health/missing-fields.js";
+} from "./base/report.ts";
+import { clusterVersionProblems } from "./health/cluster-version.ts";
+import { consumerProblems, consumerRows } from "./health/consumers.ts";
+import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.ts";
+import { GroupEndings } from "./health/group-endings.ts";
+import { groupProblems, isOnlyWorker } from "./health/groups.ts";
+import { issuerProblems } from "./health/issuers.ts";
+import { missingFieldProblems } from "./health/missing-fields.ts";
 import {
   type DiskUse,
   diskProblems,
@@ -37,18 +37,18 @@ import {
   silenceProblems,
   slowProblems,
   USER_LIMIT,
-} from "./health/problems.js";
-import { schemaProblems } from "./health/schemas.js";
-import { StalledConsumers } from "./health/stalled-consumers.js";
-import { StoppedDelays } from "./health/stopped-delays.js";
-import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.js";
-import { MemberUrls } from "./members/member-urls.js";
-import type { ViewsByMember } from "./members/member-views.js";
-import { History, type HistorySources } from "./statistics/history.js";
-import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.js";
-import { type Metered, STEP_MS } from "./statistics/meters.js";
-import { searchTopics, type TopicSearch } from "./statistics/topic-ranks.js";
-import { UnreadCounter } from "./statistics/unread.js";
+} from "./health/problems.ts";
+import { schemaProblems } from "./health/schemas.ts";
+import { StalledConsumers } from "./health/stalled-consumers.ts";
+import { StoppedDelays } from "./health/stopped-delays.ts";
+import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.ts";
+import { MemberUrls } from "./members/member-urls.ts";
+import type { ViewsByMember } from "./members/member-views.ts";
+import { History, type HistorySources } from "./statistics/history.ts";
+import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.ts";
+import { type Metered, STEP_MS } from "./statistics/meters.ts";
+import { searchTopics, type TopicSearch } from "./statistics/topic-ranks.ts";
+import { UnreadCounter } from "./statistics/unread.ts";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;

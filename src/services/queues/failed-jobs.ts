@@ -4,15 +4,15 @@
  * read from the message store.
  */
 
-import { JangadaError } from "../../base/errors.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.js";
-import type { LetterPlace } from "../../state-machine/dead-letters/steering.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
-import { FilterSet } from "../../topics/filter-set.js";
-import { messageAt } from "../find-message.js";
-import type { JobQueue, PushHistory, QueuedJob } from "./job-queue.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.ts";
+import type { LetterPlace } from "../../state-machine/dead-letters/steering.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
+import { FilterSet } from "../../topics/filter-set.ts";
+import { messageAt } from "../find-message.ts";
+import type { JobQueue, PushHistory, QueuedJob } from "./job-queue.ts";
 
 export interface FailedJobSearch {
   readonly broker: Pick<NodeBroker, "topics" | "messages" | "eventId" | "positionOf" | "state" | "nowMs">;

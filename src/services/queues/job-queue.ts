@@ -1,7 +1,7 @@
 /** Defines what an operator's requests about failed jobs need to know of a consumer or a shared subscription. */
-import type { Command } from "../../state-machine/command.js";
-import type { LetterPlace } from "../../state-machine/dead-letters/steering.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { Command } from "../../state-machine/command.ts";
+import type { LetterPlace } from "../../state-machine/dead-letters/steering.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
 
 /** A message that the queue has yet to finish. See `ConsumerJob` for the fields. */
 export interface QueuedJob {

@@ -2,10 +2,10 @@
  * Schedules the leader's background work for consumers and shared subscriptions: it reads their backlogs into
  * their queues, and writes their dead letters. Both tasks need the message store, which the state machine lacks.
  */
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { JangadaError } from "../../base/errors.js";
-import type { Command } from "../../state-machine/command.js";
-import { type QueueParts, RETRY_MS, submit } from "./parts.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { JangadaError } from "../../base/errors.ts";
+import type { Command } from "../../state-machine/command.ts";
+import { type QueueParts, RETRY_MS, submit } from "./parts.ts";
 
 /** The work for one kind of queue. */
 export interface QueueWork<Queue> {

@@ -1,6 +1,6 @@
 /** Tells why no queue can deliver a message any more, in words for an operator. */
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
 
 /** The length at which a topic's name is cut, so that a dead letter's reason has space for its failure too. */
 const TOPIC_LENGTH_MAX = 100;

@@ -1,13 +1,13 @@
 /** The dependencies of the code that reads stored messages for consumers and shared subscriptions. */
-import type { Identity } from "../../base/access/model.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { Command } from "../../state-machine/command.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { ReadableStore, TopicSelection } from "../../store/message-store.js";
-import type { FilterSet } from "../../topics/filter-set.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { ReadableStore, TopicSelection } from "../../store/message-store.ts";
+import type { FilterSet } from "../../topics/filter-set.ts";
 
 export interface QueueParts {
   readonly broker: Pick<NodeBroker, "submit" | "eventId" | "state"> & {

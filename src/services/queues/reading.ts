@@ -2,15 +2,15 @@
  * Loads the messages of a consumer or a shared subscription from this node's message store, either by position
  * or a page at a time.
  */
-import { JangadaError, PAUSED } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { isAlarmTopic } from "../../base/topic-names/topic-name.js";
-import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.js";
-import type { Lease } from "../../state-machine/effects.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { ReadPage, ReadQuery } from "../../store/message-store.js";
-import { readFirstPositions, readPositions } from "../../store/read-positions.js";
-import type { QueueParts } from "./parts.js";
+import { JangadaError, PAUSED } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { isAlarmTopic } from "../../base/topic-names/topic-name.ts";
+import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.ts";
+import type { Lease } from "../../state-machine/effects.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { ReadPage, ReadQuery } from "../../store/message-store.ts";
+import { readFirstPositions, readPositions } from "../../store/read-positions.ts";
+import type { QueueParts } from "./parts.ts";
 
 type JobLocation = Pick<Lease, "topicId" | "position" | "isRedriven">;
 

@@ -2,11 +2,11 @@
  * The peer RPCs used by a member with corrupt files: fetching intact message blocks from other members, and
  * asking whether another member has corrupt files too.
  */
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { isCount } from "../../../cluster/log/snapshot-meta.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import type { BlockQuery, BlockSource, Repairs } from "../../store/repairs.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { isCount } from "../../../cluster/log/snapshot-meta.ts";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { CallParams } from "../../../cluster/transport/transport.ts";
+import type { BlockQuery, BlockSource, Repairs } from "../../store/repairs.ts";
 
 const BLOCKS = "message-blocks";
 const IS_DAMAGED = "is-damaged";

@@ -2,9 +2,9 @@
  * Schedules scrubbing: rate-limited background passes that read a member's files to detect corruption, with
  * long pauses in between.
  */
-import type { Pace } from "../../../common/disk.js";
-import { asError } from "../../../common/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Pace } from "../../../common/disk.ts";
+import { asError } from "../../../common/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 
 export interface ScrubLimits {
   readonly firstAfterMs: number;

@@ -5,29 +5,29 @@
  */
 
 import { basename } from "node:path";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import type { Pace } from "../../../common/disk.js";
-import { asError, unlessDamaged } from "../../../common/errors.js";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { JangadaError } from "../../base/errors.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import { GROUP, NAMES } from "../../replica/directory/data-directory.js";
-import { EventIds } from "../../replica/reading/event-id.js";
-import type { Storage } from "../../replica/storage.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import type { SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { Pace } from "../../../common/disk.ts";
+import { asError, unlessDamaged } from "../../../common/errors.ts";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import { GROUP, NAMES } from "../../replica/directory/data-directory.ts";
+import { EventIds } from "../../replica/reading/event-id.ts";
+import type { Storage } from "../../replica/storage.ts";
 import {
   type Hole,
   messagesDamaged,
   type RepairOutcome,
   type Repairs,
   type Shortfall,
-} from "../../store/repairs.js";
-import type { OverviewProblem } from "../overview/base/report.js";
+} from "../../store/repairs.ts";
+import type { OverviewProblem } from "../overview/base/report.ts";
 import {
   DAMAGE_ADVICE,
   type DamageControl,
@@ -35,10 +35,10 @@ import {
   type DamageReport,
   type DamageState,
   damageProblems,
-} from "../overview/health/damage.js";
-import type { MemberService } from "../service.js";
-import { RepairPeers } from "./repair-peers.js";
-import { Scrubber, type ScrubLimits } from "./scrubber.js";
+} from "../overview/health/damage.ts";
+import type { MemberService } from "../service.ts";
+import { RepairPeers } from "./repair-peers.ts";
+import { Scrubber, type ScrubLimits } from "./scrubber.ts";
 
 export interface SelfRepairOptions {
   readonly nodeId: string;

@@ -5,11 +5,11 @@
  * A client could flood the cache by publishing to made-up reply topics. When the cache is full, the user with
  * the most cached bytes therefore loses replies first.
  */
-import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Reply } from "../../state-machine/effects.js";
-import { bodyBytes } from "../../state-machine/message.js";
+import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Reply } from "../../state-machine/effects.ts";
+import { bodyBytes } from "../../state-machine/message.ts";
 
 /** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;

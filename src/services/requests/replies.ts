@@ -2,15 +2,15 @@
  * Checks and submits replies. A client that may write nothing can reply only to a request that it holds as a
  * job.
  */
-import { quoted } from "../../../common/format.js";
-import { ANONYMOUS, type Identity } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { ClusterControl } from "../../replica/cluster-control.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { ReplyCommand } from "../../state-machine/requests/commands.js";
-import { writesAnything } from "../../state-machine/requests/repliers.js";
-import type { Gate } from "../security/gate.js";
+import { quoted } from "../../../common/format.ts";
+import { ANONYMOUS, type Identity } from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { ClusterControl } from "../../replica/cluster-control.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { ReplyCommand } from "../../state-machine/requests/commands.ts";
+import { writesAnything } from "../../state-machine/requests/repliers.ts";
+import type { Gate } from "../security/gate.ts";
 
 export interface RequestHolders {
   /**

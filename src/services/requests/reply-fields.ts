@@ -2,10 +2,10 @@
  * Extracts the payload fields by which replies are matched to requests (the `match` option). Each message is
  * scanned once for all requests whose reply filter matches its topic.
  */
-import { FieldScanner } from "../../base/fields/scanner.js";
-import type { FieldPath } from "../../base/fields/syntax.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import { FieldScanner } from "../../base/fields/scanner.ts";
+import type { FieldPath } from "../../base/fields/syntax.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
 
 /**
  * The fields extracted from a message's JSON payload. Each key is a field's path (see `fieldNameOf`), and

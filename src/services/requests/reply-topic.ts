@@ -1,5 +1,5 @@
 /** Generates the MQTT Response Topics for the requests that a node publishes. */
-import { REPLY_PREFIX } from "../../base/topic-names/topic-name.js";
+import { REPLY_PREFIX } from "../../base/topic-names/topic-name.ts";
 
 /**
  * The reply topic prefix for requests with an idempotency key. Every process caches replies on these topics,

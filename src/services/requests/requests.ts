@@ -2,18 +2,18 @@
  * Implements request-reply: publishes requests and waits for their replies. Every process applies every
  * reply, so a request needs no replicated state and survives a leader change.
  */
-import type { Identity } from "../../base/access/model.js";
-import { assertInvariant } from "../../base/errors.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { PublishCommand } from "../../state-machine/command.js";
-import type { CommandResult, Failed, Published, Reply } from "../../state-machine/effects.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
-import { RecentReplies } from "./recent-replies.js";
-import { isRepeatable } from "./reply-topic.js";
-import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.js";
+import type { Identity } from "../../base/access/model.ts";
+import { assertInvariant } from "../../base/errors.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { isReplyTopic } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { PublishCommand } from "../../state-machine/command.ts";
+import type { CommandResult, Failed, Published, Reply } from "../../state-machine/effects.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
+import { RecentReplies } from "./recent-replies.ts";
+import { isRepeatable } from "./reply-topic.ts";
+import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.ts";
 
 /**
  * The result of a request: its reply or a failure. `topic` is omitted if the reply arrived under `$reply/`.

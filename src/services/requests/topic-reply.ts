@@ -3,19 +3,19 @@
  * topics.
  */
 
-import { toLatin1 } from "../../base/codec/owned-copy.js";
-import type { FieldPath } from "../../base/fields/syntax.js";
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import { toLatin1 } from "../../base/codec/owned-copy.ts";
+import type { FieldPath } from "../../base/fields/syntax.ts";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
 import {
   BACKLOG_PROPERTY,
   DUE_PROPERTY,
   readMessageProperties,
-} from "../../state-machine/message-properties.js";
-import { FilterSet } from "../../topics/filter-set.js";
-import type { BatchEncoder, DeliveryBatch } from "../../topics/subscriber.js";
-import { fieldNameOf, ReplyFields } from "./reply-fields.js";
+} from "../../state-machine/message-properties.ts";
+import { FilterSet } from "../../topics/filter-set.ts";
+import type { BatchEncoder, DeliveryBatch } from "../../topics/subscriber.ts";
+import { fieldNameOf, ReplyFields } from "./reply-fields.ts";
 
 /**
  * A payload field whose value must be the same in a request and its reply. `value` comes from `fieldValueAt`.

@@ -9,7 +9,7 @@
  * only backlog of three 1 KB messages, the oldest has rank 3 KB and the newest 1 KB. A message needed by
  * several users gets the lowest of their ranks.
  */
-import type { Scheduler } from "../../../common/scheduler.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
 
 /**
  * One topic filter on which a subscriber has unread messages. `row` is the number that identifies the filter

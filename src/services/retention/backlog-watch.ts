@@ -3,14 +3,14 @@
  * leader makes the consumers that may lose nothing refuse publishes, until retention could free space again.
  */
 
-import { formatBytes } from "../../../common/format.js";
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { Command } from "../../state-machine/command.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { RetentionStore } from "../../store/retention-store.js";
-import type { OverviewProblem } from "../overview/base/report.js";
-import { problem } from "../overview/health/problems.js";
-import { NeededMessages } from "./needed-messages.js";
+import { formatBytes } from "../../../common/format.ts";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { Command } from "../../state-machine/command.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { RetentionStore } from "../../store/retention-store.ts";
+import type { OverviewProblem } from "../overview/base/report.ts";
+import { problem } from "../overview/health/problems.ts";
+import { NeededMessages } from "./needed-messages.ts";
 
 export interface BacklogWatchOptions {
   readonly nodeId: string;

@@ -1,9 +1,9 @@
 /** The interface through which operators query a member about retention. */
 
-import type { Removals } from "../../../common/removals.js";
-import type { Retention, RetentionChange, RetentionRule } from "../../state-machine/command.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { RULE_STATES } from "../overview/base/report.js";
+import type { Removals } from "../../../common/removals.ts";
+import type { Retention, RetentionChange, RetentionRule } from "../../state-machine/command.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { RULE_STATES } from "../overview/base/report.ts";
 
 /** The effective retention settings for a topic name. The topic does not have to exist. */
 export interface TopicRetention {

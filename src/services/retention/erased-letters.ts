@@ -4,12 +4,12 @@
  */
 
 import { LRUCache } from "lru-cache";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { ANY_SUFFIX } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker, TopicView } from "../../replica/broker.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { readMessageProperties } from "../../state-machine/message-properties.js";
-import { losesPayload, originsOfLetter } from "../../store/erased-dead-letters.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { ANY_SUFFIX } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker, TopicView } from "../../replica/broker.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { readMessageProperties } from "../../state-machine/message-properties.ts";
+import { losesPayload, originsOfLetter } from "../../store/erased-dead-letters.ts";
 
 interface Broker {
   readonly head: number;

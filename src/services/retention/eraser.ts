@@ -6,17 +6,17 @@
  */
 
 import * as z from "zod";
-import type { RaftNode } from "../../../cluster/node.js";
-import { asError } from "../../../common/errors.js";
-import { JangadaError } from "../../base/errors.js";
-import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import { NodeQuery, responsesOf } from "../../replica/peers/node-query.js";
-import { peerLinks } from "../../replica/peers/peer-links.js";
-import type { Storage } from "../../replica/storage.js";
-import type { ReplicaMaintenance } from "./maintenance.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { asError } from "../../../common/errors.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import { NodeQuery, responsesOf } from "../../replica/peers/node-query.ts";
+import { peerLinks } from "../../replica/peers/peer-links.ts";
+import type { Storage } from "../../replica/storage.ts";
+import type { ReplicaMaintenance } from "./maintenance.ts";
 
 export interface ErasureLimits {
   readonly afterMs: number;

@@ -4,11 +4,11 @@
  */
 
 import * as z from "zod";
-import type { RaftNode } from "../../../cluster/node.js";
-import { NodeQuery, responsesOf } from "../../replica/peers/node-query.js";
-import { peerLinks } from "../../replica/peers/peer-links.js";
-import type { PostponedRemovals } from "./control.js";
-import type { GracePeriod } from "./grace-period.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { NodeQuery, responsesOf } from "../../replica/peers/node-query.ts";
+import { peerLinks } from "../../replica/peers/peer-links.ts";
+import type { PostponedRemovals } from "./control.ts";
+import type { GracePeriod } from "./grace-period.ts";
 
 const questionShape = z.object({ goAhead: z.boolean() });
 const responseShape = z.object({

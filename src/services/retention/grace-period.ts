@@ -7,14 +7,14 @@
  */
 
 import * as z from "zod";
-import { formatSpan } from "../../../common/format.js";
-import { FOREVER } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { DataDirectory } from "../../replica/directory/data-directory.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { PostponedRemoval } from "./control.js";
-import { formatAge, formatSize, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
+import { formatSpan } from "../../../common/format.ts";
+import { FOREVER } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { DataDirectory } from "../../replica/directory/data-directory.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { PostponedRemoval } from "./control.ts";
+import { formatAge, formatSize, POSTPONED_REMEDY, postponedText } from "./rule-advice.ts";
 
 const HOUR_MS = 3_600_000;
 const GRACE_PERIOD_MS = 24 * HOUR_MS;

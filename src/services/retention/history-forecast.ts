@@ -1,10 +1,10 @@
 /** Tells how much history a member has, and how long its size limit lasts at the present publish rate. */
 
-import { DAY_MS } from "../../../common/units.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { ordinaryCapacity } from "../../store/messages/memory/account.js";
-import type { HistoryStats, RetentionLimits, RetentionStore } from "../../store/retention-store.js";
-import type { HistoryView } from "./control.js";
+import { DAY_MS } from "../../../common/units.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { ordinaryCapacity } from "../../store/messages/memory/account.ts";
+import type { HistoryStats, RetentionLimits, RetentionStore } from "../../store/retention-store.ts";
+import type { HistoryView } from "./control.ts";
 
 export interface HistoryForecastOptions {
   readonly store: Pick<RetentionStore, "history" | "bytes" | "held">;

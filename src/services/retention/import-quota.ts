@@ -2,14 +2,14 @@
  * Limits the imports of users other than administrators, since all imported readings share one budget. Like
  * a budget, a limit rejects requests once it is reached, so the last accepted request may exceed it.
  */
-import type { Scheduler } from "../../../common/scheduler.js";
-import { JangadaError } from "../../base/errors.js";
-import { GROWTH_QUOTA } from "../../base/limits/limits.js";
-import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
-import { importedTopicOf } from "../../base/topic-names/imported-topic.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import { IMPORT_RULE, SET_IMPORT_BUDGET } from "../../state-machine/retention/import-budget.js";
-import type { RetentionSurvey } from "../../store/retention-store.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { GROWTH_QUOTA } from "../../base/limits/limits.ts";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.ts";
+import { importedTopicOf } from "../../base/topic-names/imported-topic.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import { IMPORT_RULE, SET_IMPORT_BUDGET } from "../../state-machine/retention/import-budget.ts";
+import type { RetentionSurvey } from "../../store/retention-store.ts";
 
 interface ImportUsage {
   readonly machine: Machine;

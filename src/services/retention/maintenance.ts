@@ -3,12 +3,12 @@
  * reclaim their space. Two runs of the same task never overlap.
  */
 
-import { asError } from "../../../common/errors.js";
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import { asJob } from "../../../common/job-notes.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import type { ErasableStore, Erasure, ErasureStep } from "../../store/erasable-store.js";
+import { asError } from "../../../common/errors.ts";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import { asJob } from "../../../common/job-notes.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import type { ErasableStore, Erasure, ErasureStep } from "../../store/erasable-store.ts";
 import type {
   EarlyRemoval,
   HeldBytes,
@@ -17,16 +17,16 @@ import type {
   RetentionStore,
   RewriteOutcome,
   RewritePolicy,
-} from "../../store/retention-store.js";
-import type { SeriesStore } from "../../store/series-store.js";
-import type { BacklogWatch } from "./backlog-watch.js";
-import type { PostponedRemoval, RetentionPreview } from "./control.js";
-import type { GracePeriod } from "./grace-period.js";
-import type { HistoryForecast } from "./history-forecast.js";
-import { NeededMessages } from "./needed-messages.js";
-import { asksForMore } from "./rule-advice.js";
-import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
-import type { SizeLimit } from "./size-limit.js";
+} from "../../store/retention-store.ts";
+import type { SeriesStore } from "../../store/series-store.ts";
+import type { BacklogWatch } from "./backlog-watch.ts";
+import type { PostponedRemoval, RetentionPreview } from "./control.ts";
+import type { GracePeriod } from "./grace-period.ts";
+import type { HistoryForecast } from "./history-forecast.ts";
+import { NeededMessages } from "./needed-messages.ts";
+import { asksForMore } from "./rule-advice.ts";
+import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.ts";
+import type { SizeLimit } from "./size-limit.ts";
 
 /** Counts the messages that one run of retention removed before persistent sessions had received them. */
 export interface SessionLoss {

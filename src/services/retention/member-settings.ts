@@ -1,25 +1,25 @@
 import * as z from "zod";
-import type { RaftNode } from "../../../cluster/node.js";
-import { DAY_MS } from "../../../common/units.js";
-import { FatalError } from "../../base/errors.js";
-import { AUTOMATIC } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import { DAY_MS } from "../../../common/units.ts";
+import { FatalError } from "../../base/errors.ts";
+import { AUTOMATIC } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
 import {
   RETENTION_KEYS,
   type RetentionKey,
   type RetentionSettings,
   type ServeConfig,
-} from "../../config/serve-config.js";
-import { SETTINGS } from "../../config/settings.js";
-import { retentionSettingsShape, type SharedRetentionSettings } from "../../replica/cluster-control.js";
-import type { DataDirectory } from "../../replica/directory/data-directory.js";
-import { NodeQuery, responsesOf } from "../../replica/peers/node-query.js";
-import { peerLinks } from "../../replica/peers/peer-links.js";
-import type { OverviewProblem } from "../overview/base/report.js";
-import type { MemberService } from "../service.js";
-import { formatAge, formatSize } from "./rule-advice.js";
-import type { SizeLimit } from "./size-limit.js";
+} from "../../config/serve-config.ts";
+import { SETTINGS } from "../../config/settings.ts";
+import { retentionSettingsShape, type SharedRetentionSettings } from "../../replica/cluster-control.ts";
+import type { DataDirectory } from "../../replica/directory/data-directory.ts";
+import { NodeQuery, responsesOf } from "../../replica/peers/node-query.ts";
+import { peerLinks } from "../../replica/peers/peer-links.ts";
+import type { OverviewProblem } from "../overview/base/report.ts";
+import type { MemberService } from "../service.ts";
+import { formatAge, formatSize } from "./rule-advice.ts";
+import type { SizeLimit } from "./size-limit.ts";
 
 export interface MemberSettingsOptions {
   readonly nodeId: string;

@@ -5,15 +5,15 @@
  * QoS 0 messages are kept only for consumers. Nothing is kept for a QoS 0 subscription.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { BacklogCursor } from "../../state-machine/holdings.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { eachFilter, lowestCursor } from "../../state-machine/sessions/session-backlog.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { HeldTable, Holders } from "../../store/retention-store.js";
-import { BacklogRanks, type Need } from "./backlog-ranks.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { BacklogCursor } from "../../state-machine/holdings.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { eachFilter, lowestCursor } from "../../state-machine/sessions/session-backlog.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { HeldTable, Holders } from "../../store/retention-store.ts";
+import { BacklogRanks, type Need } from "./backlog-ranks.ts";
 
 type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics" | "head">;
 

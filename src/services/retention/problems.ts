@@ -3,13 +3,13 @@
  * warnings about full size limits and lost messages.
  */
 
-import { formatBytes, formatSpan } from "../../../common/format.js";
-import type { OverviewProblem, RuleRow } from "../overview/base/report.js";
-import { RULE_STATES } from "../overview/base/report.js";
-import { HOUR_MS, problem, whole } from "../overview/health/problems.js";
-import type { PostponedRemoval, RuleView } from "./control.js";
-import type { EarlyTopic } from "./maintenance.js";
-import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
+import { formatBytes, formatSpan } from "../../../common/format.ts";
+import type { OverviewProblem, RuleRow } from "../overview/base/report.ts";
+import { RULE_STATES } from "../overview/base/report.ts";
+import { HOUR_MS, problem, whole } from "../overview/health/problems.ts";
+import type { PostponedRemoval, RuleView } from "./control.ts";
+import type { EarlyTopic } from "./maintenance.ts";
+import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.ts";
 
 /**
  * The maximum number of retention rules that GET /overview warns about, since a cluster may have a rule per

@@ -3,17 +3,17 @@
  * session or consumer needs it, so removing that reader, or moving it on, removes the message too.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
-import type { Scheduler } from "../../../common/scheduler.js";
-import { intersection } from "../../state-machine/consumers/consumer-permissions.js";
-import { deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
-import type { BacklogCursor } from "../../state-machine/holdings.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { RetentionPolicy, RetentionSurvey } from "../../store/retention-store.js";
-import type { BacklogRelease } from "./control.js";
-import { NeededMessages } from "./needed-messages.js";
-import { groupCursorsAfter } from "./released-groups.js";
-import { removedBeyond } from "./removals.js";
+import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { intersection } from "../../state-machine/consumers/consumer-permissions.ts";
+import { deadTopicOf } from "../../state-machine/consumers/consumer-view.ts";
+import type { BacklogCursor } from "../../state-machine/holdings.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { RetentionPolicy, RetentionSurvey } from "../../store/retention-store.ts";
+import type { BacklogRelease } from "./control.ts";
+import { NeededMessages } from "./needed-messages.ts";
+import { groupCursorsAfter } from "./released-groups.ts";
+import { removedBeyond } from "./removals.ts";
 
 type Holds = NonNullable<RetentionPolicy["holds"]>;
 

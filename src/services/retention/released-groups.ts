@@ -1,8 +1,8 @@
 /** Works out which messages the shared subscriptions would still need after an operator's change. */
-import type { BacklogCursor } from "../../state-machine/holdings.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import type { BacklogRelease } from "./control.js";
+import type { BacklogCursor } from "../../state-machine/holdings.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import type { BacklogRelease } from "./control.ts";
 
 /** Returns whether a change removes the group, or the sessions of all its workers, so that it ends. */
 function ends({ number, isKept, members }: SharedGroupView, release: BacklogRelease): boolean {

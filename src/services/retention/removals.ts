@@ -3,16 +3,16 @@
  * here, so that the command line and the dashboard cannot disagree or overlook a kind of message.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { JangadaError } from "../../base/errors.js";
-import { importedTopicOf, isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker, TopicView } from "../../replica/broker.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { RetentionSurvey } from "../../store/retention-store.js";
-import type { RetentionControl } from "./control.js";
-import { countErasedLetters } from "./erased-letters.js";
+import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { importedTopicOf, isImportedTopic } from "../../base/topic-names/imported-topic.ts";
+import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker, TopicView } from "../../replica/broker.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { RetentionSurvey } from "../../store/retention-store.ts";
+import type { RetentionControl } from "./control.ts";
+import { countErasedLetters } from "./erased-letters.ts";
 
 type Broker = Pick<NodeBroker, "topics" | "messages" | "state" | "head">;
 

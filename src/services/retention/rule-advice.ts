@@ -2,11 +2,11 @@
  * Pure functions that evaluate a retention rule from its statistics and produce warnings about a rule change.
  */
 
-import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
-import { AUTOMATIC, FOREVER } from "../../base/limits/limits.js";
-import type { RetentionRule } from "../../state-machine/command.js";
-import type { RetentionRuleStats } from "../../store/retention-store.js";
-import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.ts";
+import { AUTOMATIC, FOREVER } from "../../base/limits/limits.ts";
+import type { RetentionRule } from "../../state-machine/command.ts";
+import type { RetentionRuleStats } from "../../store/retention-store.ts";
+import type { PostponedRemoval, RetentionControl, RuleView } from "./control.ts";
 
 /**
  * The fraction of a retention rule's size limit that must be in use before the node warns that the limit will

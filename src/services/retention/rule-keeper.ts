@@ -6,23 +6,23 @@
  * which does the rejecting.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
-import { JangadaError } from "../../base/errors.js";
-import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
 import type {
   BudgetUse,
   Command,
   Retention,
   RetentionChange,
   RetentionRule,
-} from "../../state-machine/command.js";
-import type { Machine, Topic } from "../../state-machine/machine.js";
-import { RuleSet } from "../../state-machine/retention/rule-set.js";
-import { checkRetentionChange } from "../../state-machine/retention/rules/rule-commands.js";
-import type { ReadableStore } from "../../store/message-store.js";
+} from "../../state-machine/command.ts";
+import type { Machine, Topic } from "../../state-machine/machine.ts";
+import { RuleSet } from "../../state-machine/retention/rule-set.ts";
+import { checkRetentionChange } from "../../state-machine/retention/rules/rule-commands.ts";
+import type { ReadableStore } from "../../store/message-store.ts";
 import type {
   EarlyRemoval,
   RetentionLimits,
@@ -30,7 +30,7 @@ import type {
   RetentionStore,
   RetentionSurvey,
   TopicLimits,
-} from "../../store/retention-store.js";
+} from "../../store/retention-store.ts";
 import type {
   BacklogRelease,
   HistoryView,
@@ -39,12 +39,12 @@ import type {
   RetentionPreview,
   RuleView,
   TopicRetention,
-} from "./control.js";
-import type { Excess, NodeRetentionLimits } from "./grace-period.js";
-import type { HistoryForecast } from "./history-forecast.js";
-import { assertImportQuota } from "./import-quota.js";
-import { type BacklogSources, removedWithBacklogs } from "./released-backlogs.js";
-import { removedBeyond } from "./removals.js";
+} from "./control.ts";
+import type { Excess, NodeRetentionLimits } from "./grace-period.ts";
+import type { HistoryForecast } from "./history-forecast.ts";
+import { assertImportQuota } from "./import-quota.ts";
+import { type BacklogSources, removedWithBacklogs } from "./released-backlogs.ts";
+import { removedBeyond } from "./removals.ts";
 import {
   diskWarning,
   limitWarnings,
@@ -52,8 +52,8 @@ import {
   type Overbooked,
   topicWarnings,
   viewOf,
-} from "./rule-advice.js";
-import type { SizeLimit } from "./size-limit.js";
+} from "./rule-advice.ts";
+import type { SizeLimit } from "./size-limit.ts";
 
 export interface RuleKeeperOptions {
   /**

@@ -3,26 +3,26 @@
  * state-machine/retention/).
  */
 
-import type { RaftNode } from "../../../cluster/node.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import type { ServeConfig } from "../../config/config.js";
-import type { RetentionSettings } from "../../config/serve-config.js";
-import type { Replica } from "../../replica/applying/replica.js";
-import type { Storage } from "../../replica/storage.js";
-import type { Submitter } from "../../replica/submitting/submitter.js";
-import type { MemberService } from "../service.js";
-import { BacklogWatch } from "./backlog-watch.js";
-import type { RetentionControl, RuleView } from "./control.js";
-import { GracePeriod, type GracePeriodOptions } from "./grace-period.js";
-import { postponedByMembers } from "./grace-period-peers.js";
-import { HistoryForecast } from "./history-forecast.js";
-import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./maintenance.js";
-import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
-import { RuleKeeper } from "./rule-keeper.js";
-import { SizeLimit, type SizeLimitOptions } from "./size-limit.js";
-import type { TopicEvictions } from "./topic-evictions.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import type { ServeConfig } from "../../config/config.ts";
+import type { RetentionSettings } from "../../config/serve-config.ts";
+import type { Replica } from "../../replica/applying/replica.ts";
+import type { Storage } from "../../replica/storage.ts";
+import type { Submitter } from "../../replica/submitting/submitter.ts";
+import type { MemberService } from "../service.ts";
+import { BacklogWatch } from "./backlog-watch.ts";
+import type { RetentionControl, RuleView } from "./control.ts";
+import { GracePeriod, type GracePeriodOptions } from "./grace-period.ts";
+import { postponedByMembers } from "./grace-period-peers.ts";
+import { HistoryForecast } from "./history-forecast.ts";
+import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./maintenance.ts";
+import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.ts";
+import { RuleKeeper } from "./rule-keeper.ts";
+import { SizeLimit, type SizeLimitOptions } from "./size-limit.ts";
+import type { TopicEvictions } from "./topic-evictions.ts";
 
 export interface RetentionParts extends Pick<ReplicaMaintenanceOptions, "onFailed"> {
   readonly directory: GracePeriodOptions["directory"] & SizeLimitOptions["directory"];

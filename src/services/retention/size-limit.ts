@@ -7,10 +7,10 @@
  */
 
 import * as z from "zod";
-import { AUTOMATIC } from "../../base/limits/limits.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { DataDirectory } from "../../replica/directory/data-directory.js";
-import type { Capacities, HeldBytes, RetentionLimits, UsedBytes } from "../../store/retention-store.js";
+import { AUTOMATIC } from "../../base/limits/limits.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { DataDirectory } from "../../replica/directory/data-directory.ts";
+import type { Capacities, HeldBytes, RetentionLimits, UsedBytes } from "../../store/retention-store.ts";
 
 /** The default size limit, as a fraction of the smallest member's disk. */
 const DISK_RATIO = 1 / 5;

@@ -3,19 +3,19 @@
  * Any process may have asked for an eviction, so a member counts the messages that it loses itself.
  */
 
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import { isPinsTopic } from "../../base/topic-names/topic-name.js";
-import type { TopicEvictor } from "../../replica/eviction/topic-evictor.js";
-import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { TopicRef } from "../../state-machine/message.js";
-import type { TopicStats } from "../../store/message-store.js";
-import type { OverviewProblem } from "../overview/base/report.js";
-import { HOUR_MS, problem } from "../overview/health/problems.js";
-import type { MemberService } from "../service.js";
-import { NAMED_MAX } from "./rule-keeper.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import { isPinsTopic } from "../../base/topic-names/topic-name.ts";
+import type { TopicEvictor } from "../../replica/eviction/topic-evictor.ts";
+import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { TopicRef } from "../../state-machine/message.ts";
+import type { TopicStats } from "../../store/message-store.ts";
+import type { OverviewProblem } from "../overview/base/report.ts";
+import { HOUR_MS, problem } from "../overview/health/problems.ts";
+import type { MemberService } from "../service.ts";
+import { NAMED_MAX } from "./rule-keeper.ts";
 
 export interface TopicEvictionsOptions {
   readonly nodeId: string;

@@ -4,13 +4,13 @@
  * compute the times.
  */
 import { LRUCache } from "lru-cache";
-import type { CallResponse, Calls } from "../../../cluster/calls.js";
-import { isCount } from "../../../cluster/log/snapshot-meta.js";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { CronRule } from "../../state-machine/delays/commands.js";
-import { lastOccurrence } from "./cron.js";
+import type { CallResponse, Calls } from "../../../cluster/calls.ts";
+import { isCount } from "../../../cluster/log/snapshot-meta.ts";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { CronRule } from "../../state-machine/delays/commands.ts";
+import { lastOccurrence } from "./cron.ts";
 
 export interface CronTimesOptions {
   /**

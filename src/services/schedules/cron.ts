@@ -4,11 +4,11 @@
  */
 import { Cron } from "croner";
 import { LRUCache } from "lru-cache";
-import { DAY_MS } from "../../../common/units.js";
-import { JangadaError } from "../../base/errors.js";
-import { offsetMs, type Zone, zoneNamed } from "../../config/zone.js";
-import type { CronRule } from "../../state-machine/delays/commands.js";
-import { hasFixedTime } from "../../state-machine/delays/schedule-times.js";
+import { DAY_MS } from "../../../common/units.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { offsetMs, type Zone, zoneNamed } from "../../config/zone.ts";
+import type { CronRule } from "../../state-machine/delays/commands.ts";
+import { hasFixedTime } from "../../state-machine/delays/schedule-times.ts";
 
 /** Describes the cron syntax in user-facing text. It is worded to follow "cron is". */
 export const CRON_RULE =

@@ -1,9 +1,9 @@
 /** Computes the due time that clients are shown for a delayed publish or a schedule. */
-import { JangadaError } from "../../base/errors.js";
-import type { StateQueries } from "../../replica/broker.js";
-import type { DelayedView } from "../../state-machine/delays/delay-view.js";
-import { isRepeat, nextOnGrid, UNTIMED } from "../../state-machine/delays/schedule-times.js";
-import { nextOccurrence } from "./cron.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { StateQueries } from "../../replica/broker.ts";
+import type { DelayedView } from "../../state-machine/delays/delay-view.ts";
+import { isRepeat, nextOnGrid, UNTIMED } from "../../state-machine/delays/schedule-times.ts";
+import { nextOccurrence } from "./cron.ts";
 
 /**
  * Returns the log time at which `waiting` next publishes. That differs from its stored due time only after the

@@ -6,16 +6,16 @@
  * each publish. One-time delayed messages need no such check, and the state machine publishes them itself.
  */
 
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Command, Occurrence } from "../../state-machine/command.js";
-import { identityIn } from "../../state-machine/delays/delay-records.js";
-import type { RepeatingPublish } from "../../state-machine/delays/delays.js";
-import { isLate, lastOnGrid, UNTIMED } from "../../state-machine/delays/schedule-times.js";
-import type { CommandResult } from "../../state-machine/effects.js";
-import type { Machine } from "../../state-machine/machine.js";
-import { hasRates, UsageTracker, type UserAccount } from "../security/usage.js";
-import type { AdjacentOccurrences, CronTimes } from "./cron-times.js";
-import { ScheduleQueue } from "./schedule-queue.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Command, Occurrence } from "../../state-machine/command.ts";
+import { identityIn } from "../../state-machine/delays/delay-records.ts";
+import type { RepeatingPublish } from "../../state-machine/delays/delays.ts";
+import { isLate, lastOnGrid, UNTIMED } from "../../state-machine/delays/schedule-times.ts";
+import type { CommandResult } from "../../state-machine/effects.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import { hasRates, UsageTracker, type UserAccount } from "../security/usage.ts";
+import type { AdjacentOccurrences, CronTimes } from "./cron-times.ts";
+import { ScheduleQueue } from "./schedule-queue.ts";
 
 export interface ScheduleKeeperOptions {
   /**

@@ -2,7 +2,7 @@
  * A priority queue of one user's recurring schedules that are waiting to publish, ordered by when each was
  * last due.
  */
-import { DueTimes } from "../../state-machine/due-times.js";
+import { DueTimes } from "../../state-machine/due-times.ts";
 
 export interface QueuedSchedule {
   readonly number: number;

@@ -1,14 +1,14 @@
 /** Checks the payloads of a command against the schemas of their topics, before the command is proposed. */
 
-import type { WhenInvalid } from "../../replica/admission/ledger.js";
-import type { SchemaCheck } from "../../replica/submitting/schema-revision.js";
-import { type Command, isPatch, type TransactionCommand } from "../../state-machine/command.js";
-import type { Machine } from "../../state-machine/machine.js";
-import type { OutgoingMessage } from "../../state-machine/message.js";
-import { tagAt } from "../../state-machine/records/records.js";
-import { type CheckedWrite, checkedWritesOf } from "../../state-machine/schemas/rules/violations.js";
-import { JsonFault, mergePatch, readPatch } from "../../state-machine/transactions/merge-patch.js";
-import { commandAllowance, faultOfMessage, readValidatorScript, Validators } from "./validators.js";
+import type { WhenInvalid } from "../../replica/admission/ledger.ts";
+import type { SchemaCheck } from "../../replica/submitting/schema-revision.ts";
+import { type Command, isPatch, type TransactionCommand } from "../../state-machine/command.ts";
+import type { Machine } from "../../state-machine/machine.ts";
+import type { OutgoingMessage } from "../../state-machine/message.ts";
+import { tagAt } from "../../state-machine/records/records.ts";
+import { type CheckedWrite, checkedWritesOf } from "../../state-machine/schemas/rules/violations.ts";
+import { JsonFault, mergePatch, readPatch } from "../../state-machine/transactions/merge-patch.ts";
+import { commandAllowance, faultOfMessage, readValidatorScript, Validators } from "./validators.ts";
 
 interface Written extends Pick<CheckedWrite, "topic"> {
   readonly messages: readonly Pick<OutgoingMessage, "payload" | "retain">[];

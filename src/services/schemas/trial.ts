@@ -1,13 +1,13 @@
 /** Tries a schema on the messages that are already stored, so that a user can see what it would refuse. */
 
-import { systemScheduler } from "../../../common/scheduler.js";
-import { specificityOf } from "../../base/topic-names/specificity.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { OutgoingMessage } from "../../state-machine/message.js";
-import { FilterSet } from "../../topics/filter-set.js";
-import type { Validator } from "./validator.js";
-import { faultOfMessage } from "./validators.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { specificityOf } from "../../base/topic-names/specificity.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { OutgoingMessage } from "../../state-machine/message.ts";
+import { FilterSet } from "../../topics/filter-set.ts";
+import type { Validator } from "./validator.ts";
+import { faultOfMessage } from "./validators.ts";
 
 export const STORED_KINDS = ["message", "retained", "delayed", "will"] as const;
 

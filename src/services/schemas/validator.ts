@@ -6,8 +6,8 @@
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from "ajv";
 import { Ajv2019 } from "ajv/dist/2019.js";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import { correctKeywords } from "./keywords.js";
-import { countSteps, linearPattern, TooMuchWork, work } from "./work-limit.js";
+import { correctKeywords } from "./keywords.ts";
+import { countSteps, linearPattern, TooMuchWork, work } from "./work-limit.ts";
 
 /** The steps that a validation may take. It subtracts those that it has used. */
 export interface Allowance {

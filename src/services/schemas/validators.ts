@@ -1,14 +1,14 @@
 /** Checks payloads against schemas. The validator is loaded, and each schema compiled, when it is first needed. */
 
 import { compileFunction } from "node:vm";
-import { asError } from "../../../common/errors.js";
-import { hasMoreValues } from "../../../common/json-text.js";
-import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { bundledScript } from "../../base/runtime/package.js";
-import type { TopicSchema } from "../../state-machine/schemas/commands.js";
-import { faultOfSchemaFilter } from "../../state-machine/schemas/rules/feature.js";
-import type { Allowance, Compiled, Compiler, Validator } from "./validator.js";
+import { asError } from "../../../common/errors.ts";
+import { hasMoreValues } from "../../../common/json-text.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { bundledScript } from "../../base/runtime/package.ts";
+import type { TopicSchema } from "../../state-machine/schemas/commands.ts";
+import { faultOfSchemaFilter } from "../../state-machine/schemas/rules/feature.ts";
+import type { Allowance, Compiled, Compiler, Validator } from "./validator.ts";
 
 /** The steps that a payload may take: a fixed number, more for each byte, and at most. See work-limit.ts. */
 const STEPS = { fixed: 4_096, perByte: 256, max: 8_000_000 } as const;

@@ -7,7 +7,7 @@ import { _, type Ajv, type Code, type CodeKeywordDefinition, type KeywordCxt } f
 import names from "ajv/dist/compile/names.js";
 import { RE2JS } from "re2js";
 import { stringify } from "safe-stable-stringify";
-import { beforeKeywords, FIRST_ARRAY_KEYWORD } from "./keywords.js";
+import { beforeKeywords, FIRST_ARRAY_KEYWORD } from "./keywords.ts";
 
 /** Ends a validation that has used all its steps. */
 export class TooMuchWork extends Error {}

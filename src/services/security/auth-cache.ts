@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import { authenticationLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.ts";
 
 /**
  * Creates a cache for the most recently used results of authentication. It is bounded with `maxSize`, because

@@ -2,9 +2,9 @@
  * Queues expensive authentication work for unauthenticated clients. Source addresses are served round robin,
  * so a flood from one address barely delays the others.
  */
-import { FairQueue } from "../../../common/fair-queue.js";
-import { JangadaError } from "../../base/errors.js";
-import { givenBounds } from "../../base/runtime/given-memory.js";
+import { FairQueue } from "../../../common/fair-queue.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { givenBounds } from "../../base/runtime/given-memory.ts";
 
 /** The estimated memory used by a queued job's closures, promises and timer. */
 const JOB_BYTES = 3 * 1_024;

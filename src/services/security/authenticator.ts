@@ -3,25 +3,25 @@
  * resolves each to an identity. `Gate` then decides whether that identity is allowed in.
  */
 
-import { ANONYMOUS_IDENTITY, type Identity, LOCAL_IDENTITY } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import { isSameSecret } from "../../base/runtime/same-secret.js";
-import { certificateIdentity } from "./client-certificate.js";
-import { readCookie, writeCookie } from "./cookies.js";
-import type { Authenticator, Credentials, KeyFailure, TokenListener, Withdrawals } from "./credentials.js";
-import { GroupDigests } from "./group-digests.js";
-import { HashThread } from "./hash-thread.js";
-import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
-import type { LoginQuestion } from "./login-question.js";
-import { loginRequestOf } from "./login-request.js";
-import { PasswordChecker, type Passwords } from "./password-checker.js";
-import { TICKET_PREFIX } from "./tickets.js";
-import { readToken, TokenChecker } from "./token-checker.js";
+import { ANONYMOUS_IDENTITY, type Identity, LOCAL_IDENTITY } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import { isSameSecret } from "../../base/runtime/same-secret.ts";
+import { certificateIdentity } from "./client-certificate.ts";
+import { readCookie, writeCookie } from "./cookies.ts";
+import type { Authenticator, Credentials, KeyFailure, TokenListener, Withdrawals } from "./credentials.ts";
+import { GroupDigests } from "./group-digests.ts";
+import { HashThread } from "./hash-thread.ts";
+import { LOCAL_SECRET_PREFIX } from "./local-secret.ts";
+import type { LoginQuestion } from "./login-question.ts";
+import { loginRequestOf } from "./login-request.ts";
+import { PasswordChecker, type Passwords } from "./password-checker.ts";
+import { TICKET_PREFIX } from "./tickets.ts";
+import { readToken, TokenChecker } from "./token-checker.ts";
 
 export interface AuthenticatorOptions {
   readonly rules: () => AccessRules;

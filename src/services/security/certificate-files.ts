@@ -6,10 +6,10 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import { asError } from "../../../common/errors.js";
-import { ConfigError } from "../../base/errors.js";
-import { decodeLeniently } from "../../config/encoding.js";
-import { isRoot } from "./authorities.js";
+import { asError } from "../../../common/errors.ts";
+import { ConfigError } from "../../base/errors.ts";
+import { decodeLeniently } from "../../config/encoding.ts";
+import { isRoot } from "./authorities.ts";
 
 export interface TlsFile {
   /** The flag and path that identify this file in error messages. */

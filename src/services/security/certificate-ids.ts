@@ -3,10 +3,10 @@
  * user has typed. Revocations store these texts, so the same certificate must give the same texts in every release.
  */
 import { createHash } from "node:crypto";
-import type { CertificateId } from "../../base/access/model.js";
-import { invalid } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
-import { contentOf, type DerValue, fieldsOf, oidOf, TAGS, valuesIn } from "./der.js";
+import type { CertificateId } from "../../base/access/model.ts";
+import { invalid } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { contentOf, type DerValue, fieldsOf, oidOf, TAGS, valuesIn } from "./der.ts";
 
 /** The names that OpenSSL prints for the usual attributes of a distinguished name. */
 const ATTRIBUTES: Readonly<Record<string, string>> = {

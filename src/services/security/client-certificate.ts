@@ -5,15 +5,15 @@
 import { X509Certificate } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import { isUserName } from "../../base/access/check.js";
-import { ANONYMOUS_IDENTITY, type CertificateId, type Identity } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { JangadaError } from "../../base/errors.js";
-import { readCertificateId } from "./certificate-ids.js";
-import type { ClientChains } from "./client-chains.js";
-import type { ClientCertificate } from "./credentials.js";
-import { DerError } from "./der.js";
-import { conferredGroups } from "./token-claims.js";
+import { isUserName } from "../../base/access/check.ts";
+import { ANONYMOUS_IDENTITY, type CertificateId, type Identity } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { readCertificateId } from "./certificate-ids.ts";
+import type { ClientChains } from "./client-chains.ts";
+import type { ClientCertificate } from "./credentials.ts";
+import { DerError } from "./der.ts";
+import { conferredGroups } from "./token-claims.ts";
 
 const EXPIRED = "or its issuer has expired; issue a new one";
 const NOT_DER = "NOT_DER";

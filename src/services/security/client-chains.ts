@@ -6,7 +6,7 @@
  * have sent are remembered.
  */
 import { X509Certificate } from "node:crypto";
-import { hasIssued, isRoot } from "./authorities.js";
+import { hasIssued, isRoot } from "./authorities.ts";
 
 /** The CAs that a node's processes know, as PEM. */
 export interface KnownAuthorities {

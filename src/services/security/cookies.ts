@@ -3,10 +3,10 @@
  * them, and every node can verify them.
  */
 import { createHmac, randomBytes } from "node:crypto";
-import type { Identity } from "../../base/access/model.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { isSameSecret } from "../../base/runtime/same-secret.js";
-import { digestsOf, type GroupDigests } from "./group-digests.js";
+import type { Identity } from "../../base/access/model.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { isSameSecret } from "../../base/runtime/same-secret.ts";
+import { digestsOf, type GroupDigests } from "./group-digests.ts";
 
 /**
  * The type and version of a signed value. The signature covers them, so a ticket cannot be used as a cookie

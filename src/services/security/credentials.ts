@@ -1,6 +1,6 @@
 /** The authentication interface, which resolves the credentials that a client presents to an identity. */
-import type { Identity, TokenFacts } from "../../base/access/model.js";
-import type { AccessListener } from "../../replica/broker.js";
+import type { Identity, TokenFacts } from "../../base/access/model.ts";
+import type { AccessListener } from "../../replica/broker.ts";
 
 export interface ClientCertificate {
   readonly kind: "certificate";

@@ -2,15 +2,15 @@
  * The protocol servers' single entry point to access control: authentication, permissions and change
  * notifications.
  */
-import { ANONYMOUS_IDENTITY, allowsDelayed, type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
-import { NO_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { AccessListener, NodeBroker } from "../../replica/broker.js";
-import type { Authenticator, Credentials } from "./credentials.js";
-import { describeRevocation } from "./revoke-tokens.js";
-import { TokenObserver } from "./token-observer.js";
-import { UpgradeSteps } from "./upgrade-steps.js";
-import { UsageTracker } from "./usage.js";
+import { ANONYMOUS_IDENTITY, allowsDelayed, type Identity, OPEN_IDENTITY } from "../../base/access/model.ts";
+import { NO_PERMISSIONS, type Permissions } from "../../base/access/permissions.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { AccessListener, NodeBroker } from "../../replica/broker.ts";
+import type { Authenticator, Credentials } from "./credentials.ts";
+import { describeRevocation } from "./revoke-tokens.ts";
+import { TokenObserver } from "./token-observer.ts";
+import { UpgradeSteps } from "./upgrade-steps.ts";
+import { UsageTracker } from "./usage.ts";
 
 export interface GateOptions {
   readonly broker: Pick<NodeBroker, "state" | "listenToAccess" | "submit" | "nowMs">;

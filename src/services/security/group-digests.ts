@@ -3,9 +3,9 @@
  * Microsoft Entra may send.
  */
 import { createHmac } from "node:crypto";
-import { isGroupName } from "../../base/access/check.js";
-import type { Identity } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
+import { isGroupName } from "../../base/access/check.ts";
+import type { Identity } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
 
 /**
  * The length of a group digest. Eight bytes suffice because the digest uses a secret key, so an attacker

@@ -2,10 +2,10 @@
  * Rate limits password guessing. Attempts are counted per user name and source address, so other users behind
  * the same address are not affected.
  */
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { createAuthCache } from "./auth-cache.js";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { createAuthCache } from "./auth-cache.ts";
 
 /** A rate limit on failed attempts: a burst of `max`, then one per `periodMs`. */
 interface Allowance {

@@ -3,15 +3,15 @@
  * pool free for the Raft log.
  */
 import { Worker } from "node:worker_threads";
-import { asError } from "../../../common/errors.js";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { loadArgon2 } from "../../base/runtime/argon2-binary.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { threadProgram } from "../../base/runtime/package.js";
-import type { HashJob } from "./hash-worker.js";
+import { asError } from "../../../common/errors.ts";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { loadArgon2 } from "../../base/runtime/argon2-binary.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { threadProgram } from "../../base/runtime/package.ts";
+import type { HashJob } from "./hash-worker.ts";
 
 interface Caller {
   resolve(digest: Uint8Array): void;

@@ -4,7 +4,7 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 import type * as Argon2 from "@node-rs/argon2";
-import { type HashParameters, nativeDigest } from "./passwords.js";
+import { type HashParameters, nativeDigest } from "./passwords.ts";
 
 export interface HashJob {
   readonly recipe: HashParameters;

@@ -1,7 +1,7 @@
 /** Finds the issuers whose tokens can name the users of another issuer, or of the login service. */
-import { quoted } from "../../../common/format.js";
-import type { Issuer } from "../../base/access/model.js";
-import { settingsOf } from "./issuers.js";
+import { quoted } from "../../../common/format.ts";
+import type { Issuer } from "../../base/access/model.ts";
+import { settingsOf } from "./issuers.ts";
 
 export interface Collision {
   /** The issuer with the shorter prefix. */

@@ -1,13 +1,13 @@
 /** Validates the settings of a JWT issuer as an administrator provides them. */
 import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
-import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.js";
-import type { Issuer } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { markedEncoding } from "../../config/encoding.js";
-import { isLoopback } from "../../config/hosts.js";
-import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.js";
+import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.ts";
+import type { Issuer } from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { markedEncoding } from "../../config/encoding.ts";
+import { isLoopback } from "../../config/hosts.ts";
+import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.ts";
 
 export interface IssuerSettings {
   /**

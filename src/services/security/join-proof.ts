@@ -4,7 +4,7 @@
  * because a node id cannot join twice.
  */
 import { createHmac } from "node:crypto";
-import { isSameSecret } from "../../base/runtime/same-secret.js";
+import { isSameSecret } from "../../base/runtime/same-secret.ts";
 
 /** The HTTP header that carries the join proof. `Authorization` is avoided because a proxy may consume it. */
 export const JOIN_PROOF_HEADER = "jangada-join-proof";

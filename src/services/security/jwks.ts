@@ -1,10 +1,10 @@
 import { brotliDecompressSync, unzipSync } from "node:zlib";
-import { asError } from "../../../common/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { agentFor, readBody, roundTrip } from "../../base/runtime/http-request.js";
-import { urgentLookup } from "../../base/runtime/resolver.js";
-import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
+import { asError } from "../../../common/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { agentFor, readBody, roundTrip } from "../../base/runtime/http-request.ts";
+import { urgentLookup } from "../../base/runtime/resolver.ts";
+import { isRecord, type TokenKey, usableKeys } from "./token-keys.ts";
 
 const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } =
   authenticationLimits;

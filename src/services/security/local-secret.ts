@@ -4,9 +4,9 @@
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { asError } from "../../../common/errors.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { readUpTo } from "../../config/paths.js";
+import { asError } from "../../../common/errors.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { readUpTo } from "../../config/paths.ts";
 
 export interface LocalSecret {
   /** The admin secret. It is accepted as a bearer token, or as an MQTT password with any user name. */

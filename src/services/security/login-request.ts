@@ -1,7 +1,7 @@
 /** Converts a client's credentials into the request for a login service. */
 import { isUtf8 } from "node:buffer";
-import type { Credentials } from "./credentials.js";
-import type { LoginQuestion } from "./login-question.js";
+import type { Credentials } from "./credentials.ts";
+import type { LoginQuestion } from "./login-question.ts";
 
 /** The number of consecutive characters that a text must share with a secret to count as quoting it. */
 const QUOTE_LENGTH = 4;

@@ -6,7 +6,7 @@
  * Otherwise the patterns that it restricts are translated for each user by name. The result never allows more
  * than the ACL did, and where it allows less, that is reported.
  */
-import { covers, overlap } from "../../base/access/filters.js";
+import { covers, overlap } from "../../base/access/filters.ts";
 import {
   type AccessGrant,
   ADMINS,
@@ -14,10 +14,10 @@ import {
   EVERYONE,
   type Permission,
   USERS,
-} from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
+} from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
 import {
   type Acl,
   type AclRule,
@@ -32,8 +32,8 @@ import {
   type Sink,
   some,
   widest,
-} from "./mosquitto-acl.js";
-import { areApart, deniedTo, narrowed, restrictedParts, upTo } from "./mosquitto-acl-filters.js";
+} from "./mosquitto-acl.ts";
+import { areApart, deniedTo, narrowed, restrictedParts, upTo } from "./mosquitto-acl-filters.ts";
 
 /** What the cluster already has that affects imported deny rules. */
 export interface DenyTarget {

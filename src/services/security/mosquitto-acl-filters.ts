@@ -1,7 +1,7 @@
 /** Compares the filters of mosquitto's deny lines and patterns, which may contain `%u` and `%c`. */
-import { expand, overlap } from "../../base/access/filters.js";
-import { ANONYMOUS } from "../../base/access/model.js";
-import { filledIn, has, widest } from "./mosquitto-acl.js";
+import { expand, overlap } from "../../base/access/filters.ts";
+import { ANONYMOUS } from "../../base/access/model.ts";
+import { filledIn, has, widest } from "./mosquitto-acl.ts";
 
 /** A client id that can be filled in for `%c`. */
 const PLAIN_ID = "id";

@@ -5,10 +5,10 @@
  * `topic deny` lines, the user's other lines, `pattern deny` lines, and the other patterns. It skips patterns
  * with `%u` for anonymous clients, and all patterns if the user name or client id contains `+` or `#`.
  */
-import { overlap } from "../../base/access/filters.js";
-import { type AccessGrant, ANONYMOUS, type Permission } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import { isTopicFilter } from "../../base/topic-names/topic-name.js";
+import { overlap } from "../../base/access/filters.ts";
+import { type AccessGrant, ANONYMOUS, type Permission } from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { isTopicFilter } from "../../base/topic-names/topic-name.ts";
 
 export interface AclRule {
   readonly line: number;

@@ -1,5 +1,5 @@
 /** Converts mosquitto's password file and ACL file into changes to users, grants and deny rules. */
-import { isUserName } from "../../base/access/check.js";
+import { isUserName } from "../../base/access/check.ts";
 import {
   type AccessChange,
   type AccessGrant,
@@ -7,12 +7,12 @@ import {
   EVERYONE,
   type Permission,
   USERS,
-} from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import { isTopicFilter } from "../../base/topic-names/topic-name.js";
-import { type Acl, type AclRule, type Difference, type Sink, STATISTICS } from "./mosquitto-acl.js";
-import { type DenyTarget, DenyTranslation } from "./mosquitto-acl-deny.js";
-import { isPasswordHash } from "./passwords.js";
+} from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { isTopicFilter } from "../../base/topic-names/topic-name.ts";
+import { type Acl, type AclRule, type Difference, type Sink, STATISTICS } from "./mosquitto-acl.ts";
+import { type DenyTarget, DenyTranslation } from "./mosquitto-acl-deny.ts";
+import { isPasswordHash } from "./passwords.ts";
 
 export interface MosquittoFiles {
   readonly passwords?: string | undefined;

@@ -1,6 +1,6 @@
 /** The rules about nodes without users that the HTTP and MQTT servers have in common. */
-import { OPEN_IDENTITY } from "../../base/access/model.js";
-import type { Gate } from "./gate.js";
+import { OPEN_IDENTITY } from "../../base/access/model.ts";
+import type { Gate } from "./gate.ts";
 
 export const NO_PROXIES =
   "this node has no users, so it serves no clients through a proxy, whose visitors would all be administrators: " +

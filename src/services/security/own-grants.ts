@@ -3,10 +3,10 @@
  * as a login service may echo the password.
  */
 import * as z from "zod";
-import { placeholderWarnings } from "../../base/access/filters.js";
-import { type OwnGrants, PERMISSIONS, type Permission } from "../../base/access/model.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { isTopicFilter, utf8Bytes } from "../../base/topic-names/topic-name.js";
+import { placeholderWarnings } from "../../base/access/filters.ts";
+import { type OwnGrants, PERMISSIONS, type Permission } from "../../base/access/model.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { isTopicFilter, utf8Bytes } from "../../base/topic-names/topic-name.ts";
 
 const { responseEntriesMax, responseBytesMax } = authenticationLimits;
 const PERMISSION = 'must be "read", "write" or "publisher"; for several, give one grant each';

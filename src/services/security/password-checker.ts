@@ -3,13 +3,13 @@
  * password.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { createAuthCache } from "./auth-cache.js";
-import { AuthenticationQueue, tooManyAuthentications } from "./authentication-queue.js";
-import { GuessLimiter, sourceOf } from "./guess-limiter.js";
-import type { HashThread } from "./hash-thread.js";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { createAuthCache } from "./auth-cache.ts";
+import { AuthenticationQueue, tooManyAuthentications } from "./authentication-queue.ts";
+import { GuessLimiter, sourceOf } from "./guess-limiter.ts";
+import type { HashThread } from "./hash-thread.ts";
 import {
   chosenHash,
   costMsOf,
@@ -17,7 +17,7 @@ import {
   nativeDigest,
   type PasswordHash,
   parseHash,
-} from "./passwords.js";
+} from "./passwords.ts";
 
 /**
  * How much work may be queued on the password hashing thread, in estimated hashing time. Queuing several

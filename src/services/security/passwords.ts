@@ -4,7 +4,7 @@
  * (PBKDF2 with SHA-512).
  */
 import { createHash, pbkdf2Sync, randomBytes } from "node:crypto";
-import { authenticationLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.ts";
 
 /** The parameters of a password hash: its algorithm, salt and cost. */
 export type HashParameters = NativeHashParameters | Argon2Parameters;

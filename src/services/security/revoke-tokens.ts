@@ -1,11 +1,11 @@
 /** Builds the commands that revoke and restore tokens, and the facts by which a token is recognized. */
 import { createHash } from "node:crypto";
 import type { JWTPayload } from "jose";
-import type { Identity, TokenFacts } from "../../base/access/model.js";
-import { ANY_CA, type Revocation, type RevocationTarget } from "../../base/access/revocations.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { RestoreTokensCommand, RevokeTokensCommand } from "../../state-machine/access/commands.js";
+import type { Identity, TokenFacts } from "../../base/access/model.ts";
+import { ANY_CA, type Revocation, type RevocationTarget } from "../../base/access/revocations.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { RestoreTokensCommand, RevokeTokensCommand } from "../../state-machine/access/commands.ts";
 
 /** The tokens that a request names: those of a user, or the one with this id. */
 export type NamedTokens = { readonly issuer: string } & ({ readonly user: string } | { readonly id: string });

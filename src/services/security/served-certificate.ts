@@ -3,12 +3,12 @@ import type { X509Certificate } from "node:crypto";
 import { type FSWatcher, watch } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import type { SecureContextOptions } from "node:tls";
-import { asError } from "../../../common/errors.js";
-import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt, trustedPems } from "./authorities.js";
+import { asError } from "../../../common/errors.ts";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt, trustedPems } from "./authorities.ts";
 import {
   authoritiesOf,
   type CertificatePair,
@@ -16,8 +16,8 @@ import {
   readPairFiles,
   readTlsFile,
   type TlsFile,
-} from "./certificate-files.js";
-import { ClientChains } from "./client-chains.js";
+} from "./certificate-files.ts";
+import { ClientChains } from "./client-chains.ts";
 
 export interface ServedCertificateOptions {
   readonly tlsCert: string;

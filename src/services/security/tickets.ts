@@ -2,14 +2,14 @@
  * Tickets are credentials that can open one SSE stream and nothing else. They are signed like cookies, so no
  * node stores them and every node can verify them.
  */
-import { expand, overlap } from "../../base/access/filters.js";
-import { ANONYMOUS_IDENTITY, type Identity, NO_LIMITS, type Permission } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import { signed, verified } from "./cookies.js";
-import { digestsOf, GroupDigests } from "./group-digests.js";
+import { expand, overlap } from "../../base/access/filters.ts";
+import { ANONYMOUS_IDENTITY, type Identity, NO_LIMITS, type Permission } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import { signed, verified } from "./cookies.ts";
+import { digestsOf, GroupDigests } from "./group-digests.ts";
 
 /**
  * The first characters of every ticket, a signed credential that opens one SSE stream. They let the broker

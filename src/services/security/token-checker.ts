@@ -4,23 +4,23 @@
 
 import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Identity } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Logger } from "../../base/runtime/logger.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import type { AccessListener } from "../../replica/broker.js";
-import { createAuthCache } from "./auth-cache.js";
-import { AuthenticationQueue } from "./authentication-queue.js";
-import type { KeyFailure, TokenListener } from "./credentials.js";
-import { sourceOf } from "./guess-limiter.js";
-import { checkIssuer, type IssuerSettings } from "./issuers.js";
-import { Jwks } from "./jwks.js";
-import { allFiltersOf, grantWarnings } from "./own-grants.js";
-import { withPlausibleTime } from "./revoke-tokens.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import type { Identity } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Logger } from "../../base/runtime/logger.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import type { AccessListener } from "../../replica/broker.ts";
+import { createAuthCache } from "./auth-cache.ts";
+import { AuthenticationQueue } from "./authentication-queue.ts";
+import type { KeyFailure, TokenListener } from "./credentials.ts";
+import { sourceOf } from "./guess-limiter.ts";
+import { checkIssuer, type IssuerSettings } from "./issuers.ts";
+import { Jwks } from "./jwks.ts";
+import { allFiltersOf, grantWarnings } from "./own-grants.ts";
+import { withPlausibleTime } from "./revoke-tokens.ts";
 import {
   type Bearer,
   badToken,
@@ -29,8 +29,8 @@ import {
   nearAdminGroup,
   whyMissing,
   whyNoGroups,
-} from "./token-claims.js";
-import { type TokenKey, usableKeys } from "./token-keys.js";
+} from "./token-claims.ts";
+import { type TokenKey, usableKeys } from "./token-keys.ts";
 
 /**
  * The maximum number of concurrent signature checks. jose uses the thread pool that also writes the Raft log,

@@ -1,13 +1,13 @@
 /** Extracts the user, groups, grants and expiry from the claims of a token whose signature has been verified. */
 import type { JWTPayload } from "jose";
-import { isGroupName, isUserName } from "../../base/access/check.js";
-import { BUILT_IN_GROUPS, type Identity, type OwnGrants } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import { asGroup, type IssuerSettings } from "./issuers.js";
-import { grantListSchema, isOversized, ownGrantsOf } from "./own-grants.js";
-import { tokenFactsOf } from "./revoke-tokens.js";
-import { isRecord } from "./token-keys.js";
+import { isGroupName, isUserName } from "../../base/access/check.ts";
+import { BUILT_IN_GROUPS, type Identity, type OwnGrants } from "../../base/access/model.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import { asGroup, type IssuerSettings } from "./issuers.ts";
+import { grantListSchema, isOversized, ownGrantsOf } from "./own-grants.ts";
+import { tokenFactsOf } from "./revoke-tokens.ts";
+import { isRecord } from "./token-keys.ts";
 
 export type Bearer = Pick<
   Identity,

@@ -1,11 +1,11 @@
 /** Reports to the cluster what this process sees in verified tokens, unless the cluster knows it already. */
-import type { TokenFacts } from "../../base/access/model.js";
-import type { Observation } from "../../base/access/token-observations.js";
-import { authenticationLimits } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import { LEAD_MS_MAX } from "../../state-machine/access/rules/token-observation.js";
-import { CLOCK_LEADS_SINCE } from "../../state-machine/cluster-version.js";
+import type { TokenFacts } from "../../base/access/model.ts";
+import type { Observation } from "../../base/access/token-observations.ts";
+import { authenticationLimits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import { LEAD_MS_MAX } from "../../state-machine/access/rules/token-observation.ts";
+import { CLOCK_LEADS_SINCE } from "../../state-machine/cluster-version.ts";
 
 /** How long a client waits for its token's lead to be stored. Without a leader, it must still be able to read. */
 const WAIT_MS = 1_000;

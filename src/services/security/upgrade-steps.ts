@@ -3,8 +3,8 @@
  * programs need. `doctor` prints them, so that an operator can run them before the rules begin, or afterwards.
  */
 import { LRUCache } from "lru-cache";
-import { JangadaError } from "../../base/errors.js";
-import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.js";
+import { JangadaError } from "../../base/errors.ts";
+import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.ts";
 
 export interface UpgradeStep {
   /** What a client did that the rule forbids, as a clause such as "ana pulls from the consumer jobs". */

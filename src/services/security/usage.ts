@@ -4,11 +4,11 @@
  * usage through `UsageSharing`.
  */
 
-import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../../base/access/model.js";
-import { limits as ceilings } from "../../base/limits/limits.js";
-import type { Clock } from "../../base/runtime/clock.js";
-import type { Metrics } from "../../base/runtime/metrics.js";
-import { OverdraftShares } from "./overdraft-shares.js";
+import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../../base/access/model.ts";
+import { limits as ceilings } from "../../base/limits/limits.ts";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { Metrics } from "../../base/runtime/metrics.ts";
+import { OverdraftShares } from "./overdraft-shares.ts";
 
 /** The number of users whose usage counters are kept in memory before those of idle users are evicted. */
 export const ACCOUNTS_CACHED = 10_000;

@@ -2,13 +2,13 @@
  * Presents a shared subscription to the code that lists, redrives and discards failed jobs. A job's number is
  * the position of its message, and a job is failing once it is sent alone because workers have disconnected.
  */
-import { formatCount } from "../../../common/format.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import type { JobQueue, QueuedJob } from "../queues/job-queue.js";
-import { expiryObstacle } from "../queues/obstacles.js";
-import { isInBacklog } from "./group-status.js";
+import { formatCount } from "../../../common/format.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import type { JobQueue, QueuedJob } from "../queues/job-queue.ts";
+import { expiryObstacle } from "../queues/obstacles.ts";
+import { isInBacklog } from "./group-status.ts";
 
 const NO_LETTERS = { buried: 0, dead: 0 } as const;
 

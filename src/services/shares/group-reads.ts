@@ -1,19 +1,19 @@
 /** Reads a shared subscription's next messages from the leader's store, and builds the commands that queue them. */
-import { limits } from "../../base/limits/limits.js";
-import { isFinalDeadTopic } from "../../base/topic-names/topic-name.js";
-import { originalOf } from "../../state-machine/dead-letters/letter-format.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { Bookmark } from "../../state-machine/shared-subscriptions/bookmarks.js";
+import { limits } from "../../base/limits/limits.ts";
+import { isFinalDeadTopic } from "../../base/topic-names/topic-name.ts";
+import { originalOf } from "../../state-machine/dead-letters/letter-format.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { Bookmark } from "../../state-machine/shared-subscriptions/bookmarks.ts";
 import type {
   FillGroupCommand,
   FillLettersCommand,
   FoundMessage,
-} from "../../state-machine/shared-subscriptions/commands.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import type { TopicSelection } from "../../store/message-store.js";
-import { filterSetOf } from "../../topics/filter-set.js";
-import type { QueueParts } from "../queues/parts.js";
-import { hasExpired, readPage } from "../queues/reading.js";
+} from "../../state-machine/shared-subscriptions/commands.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import type { TopicSelection } from "../../store/message-store.ts";
+import { filterSetOf } from "../../topics/filter-set.ts";
+import type { QueueParts } from "../queues/parts.ts";
+import { hasExpired, readPage } from "../queues/reading.ts";
 
 /** The most store reads for one command. A read may find few messages that the subscription needs. */
 const PAGES_MAX = 16;

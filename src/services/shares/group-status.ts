@@ -1,9 +1,9 @@
 /** Derives the facts about a shared subscription that its listing, its health checks and traces have in common. */
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
 import type {
   SharedGroupView,
   SharedMemberView,
-} from "../../state-machine/shared-subscriptions/group-view.js";
+} from "../../state-machine/shared-subscriptions/group-view.ts";
 
 /** The disconnects that a message may cause among other messages, before it is sent alone. */
 const BATCH_DISCONNECTS = 2;

@@ -1,12 +1,12 @@
 /** The leader's background work for shared subscriptions: it reads their backlogs, and writes their dead letters. */
-import { JangadaError } from "../../base/errors.js";
-import type { Command } from "../../state-machine/command.js";
-import { letterOf } from "../../state-machine/dead-letters/letter-format.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import { QueueMaintenance, submitWork } from "../queues/maintenance.js";
-import type { QueueParts } from "../queues/parts.js";
-import { originalAt, readFirstJobs } from "../queues/reading.js";
-import { readFromBookmarks, readFromCursor, readLetters } from "./group-reads.js";
+import { JangadaError } from "../../base/errors.ts";
+import type { Command } from "../../state-machine/command.ts";
+import { letterOf } from "../../state-machine/dead-letters/letter-format.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import { QueueMaintenance, submitWork } from "../queues/maintenance.ts";
+import type { QueueParts } from "../queues/parts.ts";
+import { originalAt, readFirstJobs } from "../queues/reading.ts";
+import { readFromBookmarks, readFromCursor, readLetters } from "./group-reads.ts";
 
 const LETTERS_MAX = 256;
 const MEMORY_FULL =

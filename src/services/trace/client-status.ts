@@ -1,6 +1,6 @@
 /** Parses the messages under `$clients/`, in which the broker reports each connect and disconnect. */
 import * as z from "zod";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
 
 const statusSchema = z.object({
   connected: z.boolean(),

@@ -2,14 +2,14 @@
  * Traces a message to an MQTT client id, which may have had several sessions. It uses the current session, the
  * discarded ones that are remembered, and the client's events under `$clients/`.
  */
-import { clientTopicOf } from "../../base/topic-names/topic-name.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
-import type { Session } from "../../state-machine/sessions/session-view.js";
-import { newestMessage } from "../find-message.js";
-import { clientStatusOf } from "./client-status.js";
-import { droppedOffline, sharesTopic, traceSession } from "./session-trace.js";
-import { mayBeShared } from "./shared-trace.js";
+import { clientTopicOf } from "../../base/topic-names/topic-name.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import { newestMessage } from "../find-message.ts";
+import { clientStatusOf } from "./client-status.ts";
+import { droppedOffline, sharesTopic, traceSession } from "./session-trace.ts";
+import { mayBeShared } from "./shared-trace.ts";
 import {
   isRecorded,
   notSubscribed,
@@ -18,7 +18,7 @@ import {
   USE_PERSISTENT_SESSION,
   unknown,
   type Verdict,
-} from "./verdict.js";
+} from "./verdict.ts";
 
 /** The reasons for "unknown" that the client's events may be able to settle. */
 const WITHOUT_SESSION: readonly TraceReason[] = ["clean_session", "no_session_expiry", "no_session"];

@@ -2,12 +2,12 @@
  * Derives what became of a message at one persistent session, from the session's subscriptions, its cursor and
  * its list of drops. Shared subscriptions are left to shared-trace.ts.
  */
-import { deliversTopic } from "../../base/access/filters.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { clientNumberOf } from "../../state-machine/effects.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
-import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
+import { deliversTopic } from "../../base/access/filters.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import { clientNumberOf } from "../../state-machine/effects.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.ts";
+import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.ts";
 import {
   dropped,
   hasExpiredEverywhere,
@@ -18,7 +18,7 @@ import {
   unknown,
   type Verdict,
   verdictOfPassed,
-} from "./verdict.js";
+} from "./verdict.ts";
 
 /** Returns the non-shared subscriptions whose filter matches the topic, whenever they were made. */
 export function subscriptionsTo({ subscriptions }: Session, topic: string): readonly SessionSubscription[] {

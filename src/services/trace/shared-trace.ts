@@ -1,10 +1,10 @@
 /** Derives what became of a message at a shared subscription whose filter matches its topic. */
-import { endCauseText } from "../../../common/group-texts.js";
-import { filterMatches, isFinalDeadTopic } from "../../base/topic-names/topic-name.js";
-import { findDrop } from "../../state-machine/drops.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import { isInBacklog, isStuck, isWithheld } from "../shares/group-status.js";
+import { endCauseText } from "../../../common/group-texts.ts";
+import { filterMatches, isFinalDeadTopic } from "../../base/topic-names/topic-name.ts";
+import { findDrop } from "../../state-machine/drops.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import { isInBacklog, isStuck, isWithheld } from "../shares/group-status.ts";
 import {
   dropped,
   hasExpiredEverywhere,
@@ -17,7 +17,7 @@ import {
   type Verdict,
   verdictOfDrop,
   verdictOfPassed,
-} from "./verdict.js";
+} from "./verdict.ts";
 
 /** Returns whether any shared subscription, even one that has ended since, may have had the message. */
 export function mayBeShared(state: TraceSource["state"], message: StoredMessage): boolean {

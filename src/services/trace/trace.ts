@@ -1,13 +1,13 @@
 /** Lists what became of a message at each of its readers, one page at a time. */
-import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
-import { isInTimeOf, traceClient } from "./client-trace.js";
-import { isSubscribedTo } from "./session-trace.js";
-import { traceShared } from "./shared-trace.js";
-import type { TraceSource, TraceState, Verdict } from "./verdict.js";
+import type { Scheduler, WorkOwner } from "../../../common/scheduler.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import { isInTimeOf, traceClient } from "./client-trace.ts";
+import { isSubscribedTo } from "./session-trace.ts";
+import { traceShared } from "./shared-trace.ts";
+import type { TraceSource, TraceState, Verdict } from "./verdict.ts";
 
 const SESSIONS_PER_STEP = 64;
 

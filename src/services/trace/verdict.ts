@@ -8,9 +8,9 @@
  *
  * A state other than "unknown" is a claim, and must be provable from the replicated state.
  */
-import type { NodeBroker } from "../../replica/broker.js";
-import { type Drop, findDrop } from "../../state-machine/drops.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { NodeBroker } from "../../replica/broker.ts";
+import { type Drop, findDrop } from "../../state-machine/drops.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
 
 export const TRACE_STATES = ["pending", "acknowledged", "dropped", "not_subscribed", "unknown"] as const;
 export type TraceState = (typeof TRACE_STATES)[number];

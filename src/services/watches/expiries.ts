@@ -1,8 +1,8 @@
 /** Tells when watched values expire. The state machine only hides an expired message, which changes no state. */
-import type { Cancel } from "../../base/runtime/clock.js";
-import { DueTimes } from "../../state-machine/due-times.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { WatchHost } from "./watch-host.js";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import { DueTimes } from "../../state-machine/due-times.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { WatchHost } from "./watch-host.ts";
 
 /** The longest sleep before an expiry, because the replicated clock can jump ahead of this process's timers. */
 const CHECK_MS_MAX = 1_000;

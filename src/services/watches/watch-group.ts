@@ -1,10 +1,10 @@
 /** Collects the changes for all watchers that see the same retained messages, and sends them in shared rounds. */
-import type { Cancel } from "../../base/runtime/clock.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { RetainedChange } from "../../state-machine/topics/retained.js";
-import type { FilterSet } from "../../topics/filter-set.js";
-import { CHANGE_BYTES, type Holder, type Task, type WatchHost } from "./watch-host.js";
-import { type Change, WatchRound } from "./watch-round.js";
+import type { Cancel } from "../../base/runtime/clock.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { RetainedChange } from "../../state-machine/topics/retained.ts";
+import type { FilterSet } from "../../topics/filter-set.ts";
+import { CHANGE_BYTES, type Holder, type Task, type WatchHost } from "./watch-host.ts";
+import { type Change, WatchRound } from "./watch-round.ts";
 
 /** What a watcher sees, and how often. */
 export interface WatchScope {

@@ -1,6 +1,6 @@
 /** What watches and their groups need from the service that runs them. */
-import type { Clock } from "../../base/runtime/clock.js";
-import type { NodeBroker } from "../../replica/broker.js";
+import type { Clock } from "../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../replica/broker.ts";
 
 export interface Task {
   run(): void;

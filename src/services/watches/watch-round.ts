@@ -2,8 +2,8 @@
  * A round takes a watcher from one state of the retained messages to a later one. It refers to the messages as they
  * were at one moment between two commands, so the topics of a transaction always change in the same round.
  */
-import { limits } from "../../base/limits/limits.js";
-import { bodyBytes, copyMessage, type StoredMessage } from "../../state-machine/message.js";
+import { limits } from "../../base/limits/limits.ts";
+import { bodyBytes, copyMessage, type StoredMessage } from "../../state-machine/message.ts";
 
 const PAGE_CHANGES_MAX = 256;
 

@@ -2,13 +2,13 @@
  * Keeps one client's copy of the retained messages equal to the node's. It reads only the current state and never the
  * history, so retention cannot make it miss a change. A slow client gets fewer, larger rounds.
  */
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { FilterSet } from "../../topics/filter-set.js";
-import type { Subscription } from "../../topics/subscriber.js";
-import type { GroupMember, Pending, WatchGroup, WatchScope } from "./watch-group.js";
-import { CHANGE_BYTES, type Task, type WatchHost } from "./watch-host.js";
-import { type Change, checksumOf, type WatchPage, WatchRound } from "./watch-round.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { FilterSet } from "../../topics/filter-set.ts";
+import type { Subscription } from "../../topics/subscriber.ts";
+import type { GroupMember, Pending, WatchGroup, WatchScope } from "./watch-group.ts";
+import { CHANGE_BYTES, type Task, type WatchHost } from "./watch-host.ts";
+import { type Change, checksumOf, type WatchPage, WatchRound } from "./watch-round.ts";
 
 export interface WatchSink {
   /** After returning false, the sink must call `Watch.resume` when it is writable again. */

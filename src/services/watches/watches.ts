@@ -1,14 +1,14 @@
 /** Runs a server's watches: tells their groups of changed retained messages, and limits their time and memory. */
 
-import { limits } from "../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { FlushTimer } from "../../topics/flush-timer.js";
-import { Expiries } from "./expiries.js";
-import { type Groups, Watch, type WatchSink } from "./watch.js";
-import { type TopicChange, WatchGroup, type WatchScope } from "./watch-group.js";
-import type { Holder, Task } from "./watch-host.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { FlushTimer } from "../../topics/flush-timer.ts";
+import { Expiries } from "./expiries.ts";
+import { type Groups, Watch, type WatchSink } from "./watch.ts";
+import { type TopicChange, WatchGroup, type WatchScope } from "./watch-group.ts";
+import type { Holder, Task } from "./watch-host.ts";
 
 export class Watches implements Groups {
   readonly broker: Groups["broker"];

@@ -17,14 +17,14 @@
  * - A logout record says which of a user's login cookies are revoked (see `UserLogouts`).
  */
 
-import type { UserLogouts } from "../../base/access/logouts.js";
-import { type AccessChange, NO_LIMITS } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import type { StoredObservation } from "../../base/access/token-observations.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
-import { readChanges, readObservation, writeChanges, writeObservation } from "./codec.js";
+import type { UserLogouts } from "../../base/access/logouts.ts";
+import { type AccessChange, NO_LIMITS } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import type { StoredObservation } from "../../base/access/token-observations.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.ts";
+import { readChanges, readObservation, writeChanges, writeObservation } from "./codec.ts";
 
 const HEAD = "a";
 const SUBJECT = "a/s/";

@@ -39,13 +39,13 @@ import {
   NO_LIMITS,
   PERMISSIONS,
   type User,
-} from "../../base/access/model.js";
-import { REVOCATION_KINDS, type Revocation, type RevocationTarget } from "../../base/access/revocations.js";
-import { OBSERVATION_KINDS, type Observation } from "../../base/access/token-observations.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../cluster-version.js";
+} from "../../base/access/model.ts";
+import { REVOCATION_KINDS, type Revocation, type RevocationTarget } from "../../base/access/revocations.ts";
+import { OBSERVATION_KINDS, type Observation } from "../../base/access/token-observations.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../cluster-version.ts";
 import type {
   ChangeAccessCommand,
   CommandActor,
@@ -54,7 +54,7 @@ import type {
   RestoreTokensCommand,
   RevokeCertificatesCommand,
   RevokeTokensCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 const OPS = [
   "add-user",

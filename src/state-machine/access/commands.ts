@@ -1,7 +1,7 @@
 /** Defines the access control commands, and the actor: the client on whose behalf a command is submitted. */
-import type { AccessChange, CertificateId, Identity } from "../../base/access/model.js";
-import type { Revocation, RevocationTarget } from "../../base/access/revocations.js";
-import type { Observation } from "../../base/access/token-observations.js";
+import type { AccessChange, CertificateId, Identity } from "../../base/access/model.ts";
+import type { Revocation, RevocationTarget } from "../../base/access/revocations.ts";
+import type { Observation } from "../../base/access/token-observations.ts";
 
 /** Atomically changes users, grants, deny rules, limits and token issuers. */
 export interface ChangeAccessCommand {

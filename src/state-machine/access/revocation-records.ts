@@ -11,12 +11,12 @@ import {
   type Revocation,
   type Revocations,
   type RevocationTarget,
-} from "../../base/access/revocations.js";
-import { DueTimes } from "../due-times.js";
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, openRecord, type StateRecord } from "../records/records.js";
-import { readRevocation, writeRevocation } from "./codec.js";
+} from "../../base/access/revocations.ts";
+import { DueTimes } from "../due-times.ts";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, openRecord, type StateRecord } from "../records/records.ts";
+import { readRevocation, writeRevocation } from "./codec.ts";
 
 const PREFIX = "a/r/";
 const VERSION = 11;

@@ -1,8 +1,8 @@
 /** Accounts for the memory of alarms, in total and for each user who created a monitored topic. */
-import type { Holdings } from "../holdings.js";
-import type { AlarmRule, Watch } from "./alarm-rule.js";
-import { raisedCost, watchCost } from "./costs.js";
-import type { RuleMatcher } from "./rule-matcher.js";
+import type { Holdings } from "../holdings.ts";
+import type { AlarmRule, Watch } from "./alarm-rule.ts";
+import { raisedCost, watchCost } from "./costs.ts";
+import type { RuleMatcher } from "./rule-matcher.ts";
 
 export interface MemoryHost {
   readonly topics: {

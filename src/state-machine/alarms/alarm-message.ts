@@ -3,12 +3,12 @@
  * nothing here may depend on the locale or the Unicode version.
  */
 
-import { unitOf } from "../../../common/measures.js";
-import { isNoValue } from "../../../common/no-value.js";
-import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.js";
-import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
-import { hashText } from "../hash.js";
-import type { Watch } from "./alarm-rule.js";
+import { unitOf } from "../../../common/measures.ts";
+import { isNoValue } from "../../../common/no-value.ts";
+import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.ts";
+import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.ts";
+import { hashText } from "../hash.ts";
+import type { Watch } from "./alarm-rule.ts";
 
 /** A change in an alarm's state: "raised", or the reason why the alarm was cleared. */
 export type AlarmChange = "raised" | "ended" | "forgotten" | "removed";

@@ -21,12 +21,12 @@
  *
  * Kinds 1 to 3 take their NUMBER from the same counter, so their keys never collide.
  */
-import { ReadingOrder } from "../../../common/reading-order.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { AlarmRule, PHASES, Watch } from "./alarm-rule.js";
-import { readAlarmSettings, writeAlarmSettings } from "./codec.js";
-import { FieldHistory } from "./field-history.js";
+import { ReadingOrder } from "../../../common/reading-order.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { AlarmRule, PHASES, Watch } from "./alarm-rule.ts";
+import { readAlarmSettings, writeAlarmSettings } from "./codec.ts";
+import { FieldHistory } from "./field-history.ts";
 
 const ALARM_RECORD_VERSION = 8;
 /** The format version of the record of a `Watch` that can have a `ReadingOrder` and a `FieldHistory`. */

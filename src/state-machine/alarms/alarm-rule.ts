@@ -1,8 +1,8 @@
 /** Holds the state of one alarm rule and of each topic that it watches. */
-import type { ReadingOrder } from "../../../common/reading-order.js";
-import type { AlarmSettings } from "./commands.js";
-import { Criteria } from "./criteria.js";
-import type { FieldHistory } from "./field-history.js";
+import type { ReadingOrder } from "../../../common/reading-order.ts";
+import type { AlarmSettings } from "./commands.ts";
+import { Criteria } from "./criteria.ts";
+import type { FieldHistory } from "./field-history.ts";
 
 /**
  * The alarm states of a monitored topic. "waiting" means that a timer is running, and raises the alarm when

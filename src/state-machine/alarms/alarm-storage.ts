@@ -1,15 +1,15 @@
 /** Tracks which alarm records the next checkpoint must write, and collects the records that are loaded. */
-import type { RecordBatch } from "../records/record-batch.js";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
-import * as records from "./alarm-records.js";
-import { type AlarmRule, inOrder, Watch } from "./alarm-rule.js";
-import type { Uptime } from "./uptime.js";
+} from "../records/records.ts";
+import * as records from "./alarm-records.ts";
+import { type AlarmRule, inOrder, Watch } from "./alarm-rule.ts";
+import type { Uptime } from "./uptime.ts";
 
 const UPTIME_KEY = recordKey("w", 0);
 

@@ -3,34 +3,34 @@
  * so all nodes raise and clear the same alarms at the same log entry.
  */
 
-import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.js";
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { OWN_TIMES_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
-import type { StoredMessage } from "../message.js";
-import { readingTimesOf } from "../reading-times.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import type { StateRecord } from "../records/records.js";
+import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import { OWN_TIMES_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.ts";
+import type { StoredMessage } from "../message.ts";
+import { readingTimesOf } from "../reading-times.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import type { StateRecord } from "../records/records.ts";
 import {
   LATE_READINGS_SINCE,
   MISSING_FIELDS_SINCE,
   READING_TIMES_SINCE,
   RECENT_READINGS_SINCE,
-} from "../replay-rules.js";
-import { AlarmMemory, type MemoryHost } from "./alarm-memory.js";
-import type { AlarmChange } from "./alarm-message.js";
-import type { AlarmRecordItem } from "./alarm-records.js";
-import { AlarmRule, compareWatches, Watch } from "./alarm-rule.js";
-import { AlarmStorage, putItem, putUptime } from "./alarm-storage.js";
-import type { AlarmReading, AlarmSettings, LastReading } from "./commands.js";
-import { alarmRuleCost, WATCH_BYTES } from "./costs.js";
-import { Criteria, isSameKind, NO_READING, truncatedCopy } from "./criteria.js";
-import { forgetValue, noValueWordOf, trackValue, withWord } from "./current-value.js";
-import { isRecent, isSuperseded, orderReading, UNCONFIRMED_MS } from "./late-readings.js";
-import { resetFields, trackField } from "./missing-fields.js";
-import { Outbox, type OutboxHost } from "./outbox.js";
-import { metSinceMs } from "./own-times.js";
-import { type AlarmedTopic, RuleMatcher } from "./rule-matcher.js";
-import { GRACE_MS, Uptime } from "./uptime.js";
+} from "../replay-rules.ts";
+import { AlarmMemory, type MemoryHost } from "./alarm-memory.ts";
+import type { AlarmChange } from "./alarm-message.ts";
+import type { AlarmRecordItem } from "./alarm-records.ts";
+import { AlarmRule, compareWatches, Watch } from "./alarm-rule.ts";
+import { AlarmStorage, putItem, putUptime } from "./alarm-storage.ts";
+import type { AlarmReading, AlarmSettings, LastReading } from "./commands.ts";
+import { alarmRuleCost, WATCH_BYTES } from "./costs.ts";
+import { Criteria, isSameKind, NO_READING, truncatedCopy } from "./criteria.ts";
+import { forgetValue, noValueWordOf, trackValue, withWord } from "./current-value.ts";
+import { isRecent, isSuperseded, orderReading, UNCONFIRMED_MS } from "./late-readings.ts";
+import { resetFields, trackField } from "./missing-fields.ts";
+import { Outbox, type OutboxHost } from "./outbox.ts";
+import { metSinceMs } from "./own-times.ts";
+import { type AlarmedTopic, RuleMatcher } from "./rule-matcher.ts";
+import { GRACE_MS, Uptime } from "./uptime.ts";
 
 interface Host extends MemoryHost, OutboxHost {
   readonly slew: number;

@@ -12,9 +12,9 @@
  * `name` is the alarm rule's name. `watch` starts monitoring existing topics, and `forget` stops monitoring
  * one. `restart` restarts the timers that detect silent topics. commands.ts describes the fields.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
 import {
   ALARM_VERDICTS,
   type AlarmSettings,
@@ -24,7 +24,7 @@ import {
   type RestartSilencesCommand,
   type SetAlarmCommand,
   type WatchTopicsCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 const FIRST_BYTE = 0x88;
 

@@ -1,8 +1,8 @@
 /** Estimates the memory use of alarms. See footprint.ts. */
-import { COSTS, newTopicCost, textCost } from "../footprint.js";
-import { SHOWN_TOPIC_CHARACTERS_MAX } from "./alarm-message.js";
-import type { AlarmSettings } from "./commands.js";
-import { VALUE_CHARACTERS_MAX } from "./criteria.js";
+import { COSTS, newTopicCost, textCost } from "../footprint.ts";
+import { SHOWN_TOPIC_CHARACTERS_MAX } from "./alarm-message.ts";
+import type { AlarmSettings } from "./commands.ts";
+import { VALUE_CHARACTERS_MAX } from "./criteria.ts";
 
 /**
  * The fixed memory cost of an alarm rule, including its trie entry and its empty map of watched topics. Each

@@ -3,10 +3,10 @@
  * the payload field scanner must behave identically on all nodes.
  */
 
-import { convertUnit, unitOf } from "../../../common/measures.js";
-import { isNoValue } from "../../../common/no-value.js";
-import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.js";
-import type { FieldLookup } from "../../base/fields/scanner.js";
+import { convertUnit, unitOf } from "../../../common/measures.ts";
+import { isNoValue } from "../../../common/no-value.ts";
+import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.ts";
+import type { FieldLookup } from "../../base/fields/scanner.ts";
 import {
   CONDITION_RULE,
   type FieldCondition,
@@ -15,18 +15,18 @@ import {
   missingFieldOf,
   parseCondition,
   parseField,
-} from "../../base/fields/syntax.js";
+} from "../../base/fields/syntax.ts";
 import {
   CLIENTS_PREFIX,
   isConsumerName,
   isTopicFilter,
   isWildcard,
-} from "../../base/topic-names/topic-name.js";
-import { UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
-import type { StoredMessage } from "../message.js";
-import { NO_VALUE_WORDS_SINCE } from "../replay-rules.js";
-import type { AlarmReading, AlarmSettings } from "./commands.js";
-import { ALARM_LIMITS } from "./commands.js";
+} from "../../base/topic-names/topic-name.ts";
+import { UNUSABLE_VALUES_SINCE } from "../cluster-version.ts";
+import type { StoredMessage } from "../message.ts";
+import { NO_VALUE_WORDS_SINCE } from "../replay-rules.ts";
+import type { AlarmReading, AlarmSettings } from "./commands.ts";
+import { ALARM_LIMITS } from "./commands.ts";
 
 export const NO_READING: AlarmReading = Object.freeze({ verdict: "none", value: "" });
 

@@ -1,11 +1,11 @@
 /** Tracks a watched topic's current value and its unit, or that it has none. Added in cluster version 12. */
-import { isNoValue } from "../../../common/no-value.js";
-import { FieldValue } from "../../base/fields/field-value.js";
-import { UNUSABLE_VALUES_SINCE } from "../cluster-version.js";
-import type { Watch } from "./alarm-rule.js";
-import type { AlarmStorage } from "./alarm-storage.js";
-import type { AlarmReading } from "./commands.js";
-import { type Criteria, truncatedCopy } from "./criteria.js";
+import { isNoValue } from "../../../common/no-value.ts";
+import { FieldValue } from "../../base/fields/field-value.ts";
+import { UNUSABLE_VALUES_SINCE } from "../cluster-version.ts";
+import type { Watch } from "./alarm-rule.ts";
+import type { AlarmStorage } from "./alarm-storage.ts";
+import type { AlarmReading } from "./commands.ts";
+import { type Criteria, truncatedCopy } from "./criteria.ts";
 
 /** No word for no value is longer, even in quotes and with a line break. */
 const WORD_BYTES_MAX = 20;

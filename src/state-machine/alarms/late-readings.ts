@@ -1,8 +1,8 @@
 /** Keeps late readings from raising or clearing an alarm. */
-import { ReadingOrder, type ReadingTimes } from "../../../common/reading-order.js";
-import type { Watch } from "./alarm-rule.js";
-import type { AlarmStorage } from "./alarm-storage.js";
-import type { AlarmReading } from "./commands.js";
+import { ReadingOrder, type ReadingTimes } from "../../../common/reading-order.ts";
+import type { Watch } from "./alarm-rule.ts";
+import type { AlarmStorage } from "./alarm-storage.ts";
+import type { AlarmReading } from "./commands.ts";
 
 /**
  * How often the time of the newest reading is saved for a device that sends no timestamps and has no alarm.

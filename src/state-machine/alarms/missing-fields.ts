@@ -2,11 +2,11 @@
  * Detects a field that has gone missing while its device keeps reporting, as happens when a probe fails.
  * The constants affect replicated state, so changing one requires a new version.
  */
-import type { AlarmRule, Watch } from "./alarm-rule.js";
-import type { AlarmStorage } from "./alarm-storage.js";
-import type { AlarmReading } from "./commands.js";
-import { UNAVAILABLE } from "./criteria.js";
-import { FieldHistory } from "./field-history.js";
+import type { AlarmRule, Watch } from "./alarm-rule.ts";
+import type { AlarmStorage } from "./alarm-storage.ts";
+import type { AlarmReading } from "./commands.ts";
+import { UNAVAILABLE } from "./criteria.ts";
+import { FieldHistory } from "./field-history.ts";
 
 /** Discards the field histories of a rule that is edited to watch another field. */
 export function resetFields(rule: AlarmRule, storage: AlarmStorage): void {

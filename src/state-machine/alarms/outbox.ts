@@ -1,11 +1,11 @@
 /** Queues the messages that announce raised and cleared alarms until they are published. */
-import type { CalendarView } from "../stream/calendar.js";
-import type { AlarmMemory } from "./alarm-memory.js";
-import { type AlarmChange, alarmPayloadOf, alarmTopicOf } from "./alarm-message.js";
-import type { UnsentAlarms } from "./alarm-records.js";
-import type { Watch } from "./alarm-rule.js";
-import type { AlarmStorage } from "./alarm-storage.js";
-import { unsentCost } from "./costs.js";
+import type { CalendarView } from "../stream/calendar.ts";
+import type { AlarmMemory } from "./alarm-memory.ts";
+import { type AlarmChange, alarmPayloadOf, alarmTopicOf } from "./alarm-message.ts";
+import type { UnsentAlarms } from "./alarm-records.ts";
+import type { Watch } from "./alarm-rule.ts";
+import type { AlarmStorage } from "./alarm-storage.ts";
+import { unsentCost } from "./costs.ts";
 
 /**
  * The maximum number of notifications of one alarm that may wait to be published. If the alarm is raised and

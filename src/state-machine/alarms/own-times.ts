@@ -2,11 +2,11 @@
  * Measures an alarm's duration between the own times of readings, so that a device that uploads its backlog in
  * seconds still raises the alarm. Added in cluster version 12.
  */
-import type { ReadingTimes } from "../../../common/reading-order.js";
-import type { Watch } from "./alarm-rule.js";
-import type { AlarmStorage } from "./alarm-storage.js";
-import type { AlarmReading } from "./commands.js";
-import { recordReading } from "./late-readings.js";
+import type { ReadingTimes } from "../../../common/reading-order.ts";
+import type { Watch } from "./alarm-rule.ts";
+import type { AlarmStorage } from "./alarm-storage.ts";
+import type { AlarmReading } from "./commands.ts";
+import { recordReading } from "./late-readings.ts";
 
 /**
  * Records an evaluated reading in `watch`. If the readings up to it have all met the condition for the rule's

@@ -1,8 +1,8 @@
 /** Finds the alarm rules whose filters match a topic. */
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { MutableTopic } from "../topics/topics.js";
-import { type AlarmRule, inOrder } from "./alarm-rule.js";
-import { RuleSelector } from "./rule-selector.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { MutableTopic } from "../topics/topics.ts";
+import { type AlarmRule, inOrder } from "./alarm-rule.ts";
+import { RuleSelector } from "./rule-selector.ts";
 
 /** The cached list of alarm rules that match a topic. Topics that match the same rules share one instance. */
 class AlarmMatch {

@@ -3,10 +3,10 @@
  * An index then skips the rules that cannot apply, such as a rule for sensor 7 when the payload names sensor
  * 8.
  */
-import { EqualityIndex } from "../../base/fields/equality-index.js";
-import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.js";
-import type { FieldCondition } from "../../base/fields/syntax.js";
-import type { AlarmRule } from "./alarm-rule.js";
+import { EqualityIndex } from "../../base/fields/equality-index.ts";
+import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.ts";
+import type { FieldCondition } from "../../base/fields/syntax.ts";
+import type { AlarmRule } from "./alarm-rule.ts";
 
 /**
  * The number of alarm rules that must match a topic before they are indexed by the payload values that they

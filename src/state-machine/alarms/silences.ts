@@ -2,8 +2,8 @@
  * Helps to prevent false alarms while publishes are rejected for lack of disk space. It finds the topics
  * whose "no message received" alarm timer should be restarted.
  */
-import type { AlarmRule, Watch } from "./alarm-rule.js";
-import type { AlarmsView } from "./alarms.js";
+import type { AlarmRule, Watch } from "./alarm-rule.ts";
+import type { AlarmsView } from "./alarms.ts";
 
 /**
  * While a full disk rejects publishes, the timers of "no message received" alarms are restarted to prevent

@@ -6,8 +6,8 @@
  * is late or comes from a new leader, the time since the previous entry is not counted. The cluster may have
  * been down, suspended or without a quorum, or its clock may have jumped.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
 
 /**
  * While an alarm timer is running, the leader must write log entries at known times. If an entry is more than

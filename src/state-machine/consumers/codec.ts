@@ -25,11 +25,11 @@
  * fields.
  */
 
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { readLetter, writeLetter } from "../dead-letters/letter-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { readLetter, writeLetter } from "../dead-letters/letter-codec.ts";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.ts";
 import {
   ACK_OUTCOMES,
   type AckCommand,
@@ -48,13 +48,13 @@ import {
   type ReceiveCommand,
   type ReportPushCommand,
   type SteerJobCommand,
-} from "./commands.js";
+} from "./commands.ts";
 import {
   readConsumerSettings,
   readJobSource,
   writeConsumerSettings,
   writeJobSource,
-} from "./consumer-values.js";
+} from "./consumer-values.ts";
 
 const FIRST_BYTE = 0x38;
 const PAUSES = [null, false, true] as const;

@@ -1,7 +1,7 @@
 /** Defines the commands that manage consumers and their jobs. */
 
-import type { Letter } from "../dead-letters/letter-format.js";
-import type { OutgoingMessage } from "../message.js";
+import type { Letter } from "../dead-letters/letter-format.ts";
+import type { OutgoingMessage } from "../message.ts";
 
 /** The configuration of a consumer. All durations are in milliseconds. */
 export interface ConsumerSettings {

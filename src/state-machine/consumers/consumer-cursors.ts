@@ -1,8 +1,8 @@
 /** Lists the messages that retention must keep for a consumer. */
-import type { BacklogCursor } from "../holdings.js";
-import { intersection, NO_FILTERS, type TopicSet } from "./consumer-permissions.js";
-import type { ConsumerState } from "./consumer-state.js";
-import { isServed } from "./withholding.js";
+import type { BacklogCursor } from "../holdings.ts";
+import { intersection, NO_FILTERS, type TopicSet } from "./consumer-permissions.ts";
+import type { ConsumerState } from "./consumer-state.ts";
+import { isServed } from "./withholding.ts";
 
 /**
  * How long after the loss of a permission the withheld messages are kept beyond their retention. The loss may be

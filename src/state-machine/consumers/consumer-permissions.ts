@@ -5,17 +5,17 @@
  *     permissions   hasTracked [count granted... count denied... after] count deniedToWorkers...
  *                   withdrawnAtMs servedAtMs
  */
-import { covers, overlap } from "../../base/access/filters.js";
-import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import { covers, overlap } from "../../base/access/filters.ts";
+import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
   DEAD_PREFIX,
   filterMatches,
-} from "../../base/topic-names/topic-name.js";
-import { textCost } from "../footprint.js";
+} from "../../base/topic-names/topic-name.ts";
+import { textCost } from "../footprint.ts";
 
 export const NO_FILTERS: readonly string[] = Object.freeze([]);
 const ALL_TOPICS = ["#", `${ALARMS_PREFIX}#`, `${CLIENTS_PREFIX}#`, `${DEAD_PREFIX}#`];

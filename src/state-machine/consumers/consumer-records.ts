@@ -34,11 +34,11 @@
  *     pull               owner pull max untilMs [count denied...]
  *     owner              node [incarnation]
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { PositionRange } from "../dead-letters/dead-letters.js";
-import type { SessionOwner } from "../effects.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { PositionRange } from "../dead-letters/dead-letters.ts";
+import type { SessionOwner } from "../effects.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
@@ -49,17 +49,17 @@ import {
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
-import { NO_FILTERS } from "./consumer-permissions.js";
-import type { ConsumerState, WaitingPull } from "./consumer-state.js";
+} from "../records/records.ts";
+import { NO_FILTERS } from "./consumer-permissions.ts";
+import type { ConsumerState, WaitingPull } from "./consumer-state.ts";
 import {
   readConsumerSettings,
   readJobSource,
   writeConsumerSettings,
   writeJobSource,
-} from "./consumer-values.js";
-import { type Consumer, JOB_STATES } from "./consumer-view.js";
-import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
+} from "./consumer-values.ts";
+import { type Consumer, JOB_STATES } from "./consumer-view.ts";
+import { JobState, type JobTable, PAGE_JOBS } from "./job-table.ts";
 
 const RECORD_VERSION_WITHHELD = 12;
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;

@@ -9,30 +9,30 @@
  * and records the position in a placeholder job, called a bookmark. The leader resumes from there when the
  * queue is nearly empty. From cluster version 12, a topic that may not be read waits likewise (withholding.ts).
  */
-import { ALL_PERMISSIONS } from "../../base/access/permissions.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { limits } from "../../base/limits/limits.js";
-import { consumerOfDeadTopic, DEAD_PREFIX, isFinalDeadTopic } from "../../base/topic-names/topic-name.js";
-import { DeadLetters, type PositionRange } from "../dead-letters/dead-letters.js";
-import { type DropReason, dropAt, gapBetween } from "../drops.js";
-import type { SessionOwner } from "../effects.js";
-import { COSTS } from "../footprint.js";
-import { bodyBytes, type StoredMessage } from "../message.js";
-import { QueueHistory } from "../queue-history.js";
+import { ALL_PERMISSIONS } from "../../base/access/permissions.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { consumerOfDeadTopic, DEAD_PREFIX, isFinalDeadTopic } from "../../base/topic-names/topic-name.ts";
+import { DeadLetters, type PositionRange } from "../dead-letters/dead-letters.ts";
+import { type DropReason, dropAt, gapBetween } from "../drops.ts";
+import type { SessionOwner } from "../effects.ts";
+import { COSTS } from "../footprint.ts";
+import { bodyBytes, type StoredMessage } from "../message.ts";
+import { QueueHistory } from "../queue-history.ts";
 import {
   type ConsumerSettings,
   type FillCommand,
   type JobSource,
   type LaneFill,
   SEEK_LATEST,
-} from "./commands.js";
+} from "./commands.ts";
 import {
   ConsumerPermissions,
   includesTopic,
   matchesAny,
   NO_FILTERS,
   readableBy,
-} from "./consumer-permissions.js";
+} from "./consumer-permissions.ts";
 import {
   type Consumer,
   type ConsumerCounts,
@@ -41,8 +41,8 @@ import {
   isBridgeDestination,
   permissionsOfUser,
   sessionNumberOf,
-} from "./consumer-view.js";
-import { type JobOrder, type JobState, JobTable } from "./job-table.js";
+} from "./consumer-view.ts";
+import { type JobOrder, type JobState, JobTable } from "./job-table.ts";
 
 /**
  * A worker's request for jobs that is waiting because none is available. It is part of the replicated state,

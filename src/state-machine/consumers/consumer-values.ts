@@ -7,9 +7,9 @@
  *                [count worker...] [giveUpMs]
  *     job        position topicId lane bytes
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { ConsumerSettings, JobSource } from "./commands.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { ConsumerSettings, JobSource } from "./commands.ts";
 
 const ORDERED = 1;
 /**

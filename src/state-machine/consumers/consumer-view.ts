@@ -3,25 +3,25 @@
  * share with the state machine.
  */
 
-import { ADMINS, type Identity } from "../../base/access/model.js";
-import type { Permissions } from "../../base/access/permissions.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { limits } from "../../base/limits/limits.js";
+import { ADMINS, type Identity } from "../../base/access/model.ts";
+import type { Permissions } from "../../base/access/permissions.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { limits } from "../../base/limits/limits.ts";
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
   DEAD_PREFIX,
   isConsumerName,
   isTopicFilter,
-} from "../../base/topic-names/topic-name.js";
-import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.js";
-import type { PositionRange } from "../dead-letters/dead-letters.js";
-import type { SessionOwner } from "../effects.js";
-import type { BacklogCursor } from "../holdings.js";
-import type { QueueHistoryView } from "../queue-history.js";
-import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.js";
-import type { ConsumerSettings, JobSource } from "./commands.js";
-import type { ConsumerPermissionsView } from "./consumer-permissions.js";
+} from "../../base/topic-names/topic-name.ts";
+import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.ts";
+import type { PositionRange } from "../dead-letters/dead-letters.ts";
+import type { SessionOwner } from "../effects.ts";
+import type { BacklogCursor } from "../holdings.ts";
+import type { QueueHistoryView } from "../queue-history.ts";
+import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.ts";
+import type { ConsumerSettings, JobSource } from "./commands.ts";
+import type { ConsumerPermissionsView } from "./consumer-permissions.ts";
 
 /**
  * The states of a consumer's job. The order is part of the stored format, and the last two were added in

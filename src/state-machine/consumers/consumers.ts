@@ -4,26 +4,26 @@
  * are leased together.
  */
 
-import { SortedSet } from "../../../common/sorted-set.js";
-import { limits } from "../../base/limits/limits.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { FULL_BACKLOGS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.js";
-import { DueTimes } from "../due-times.js";
-import type { EffectList, SessionOwner } from "../effects.js";
-import type { BacklogCursor } from "../holdings.js";
-import type { StoredMessage, TopicRef } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../replay-rules.js";
-import type { FullBacklogs } from "../retention/full-backlogs.js";
-import type { Topics } from "../topics/topics.js";
-import { cursorsOf } from "./consumer-cursors.js";
-import { writeAllOf, writeChangesOf } from "./consumer-records.js";
-import { ConsumerState } from "./consumer-state.js";
-import type { Consumer, ConsumerJob } from "./consumer-view.js";
-import { consumerCost } from "./costs.js";
-import { expire, keepProbing } from "./job-outcomes.js";
-import { leaseJobs, serve } from "./leasing.js";
-import { withholdPassed } from "./withholding.js";
+import { SortedSet } from "../../../common/sorted-set.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { FULL_BACKLOGS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.ts";
+import { DueTimes } from "../due-times.ts";
+import type { EffectList, SessionOwner } from "../effects.ts";
+import type { BacklogCursor } from "../holdings.ts";
+import type { StoredMessage, TopicRef } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../replay-rules.ts";
+import type { FullBacklogs } from "../retention/full-backlogs.ts";
+import type { Topics } from "../topics/topics.ts";
+import { cursorsOf } from "./consumer-cursors.ts";
+import { writeAllOf, writeChangesOf } from "./consumer-records.ts";
+import { ConsumerState } from "./consumer-state.ts";
+import type { Consumer, ConsumerJob } from "./consumer-view.ts";
+import { consumerCost } from "./costs.ts";
+import { expire, keepProbing } from "./job-outcomes.ts";
+import { leaseJobs, serve } from "./leasing.ts";
+import { withholdPassed } from "./withholding.ts";
 
 /** The number of topics at which the cache of matching consumers is cleared. */
 const CACHED_TOPICS_MAX = 16_384;

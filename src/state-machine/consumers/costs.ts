@@ -1,6 +1,6 @@
 /** Estimates the memory use of a consumer, excluding its jobs. See footprint.ts. */
-import { COSTS, textCost } from "../footprint.js";
-import type { ConsumerSettings } from "./commands.js";
+import { COSTS, textCost } from "../footprint.ts";
+import type { ConsumerSettings } from "./commands.ts";
 
 export function consumerCost({ name, settings }: { name: string; settings: ConsumerSettings }): number {
   let bytes = COSTS.consumer + 2 * textCost(name) + textCost(settings.destination);

@@ -1,7 +1,7 @@
 /** Discards all dead letters of a consumer. */
-import { consumerOfDeadTopic } from "../../base/topic-names/topic-name.js";
-import { discardLetters } from "../dead-letters/steering.js";
-import type { Consumers } from "./consumers.js";
+import { consumerOfDeadTopic } from "../../base/topic-names/topic-name.ts";
+import { discardLetters } from "../dead-letters/steering.ts";
+import type { Consumers } from "./consumers.ts";
 
 /**
  * Prepares the deletion of `topic`: if it is a consumer's dead-letter topic, the dead letters are discarded.

@@ -9,11 +9,11 @@
  *   letters. The waiting jobs are retried in turn to test the endpoint. If it accepts nothing for `giveUpMs`,
  *   one of them becomes a dead letter.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { JobAcknowledgement } from "./commands.js";
-import type { ConsumerState } from "./consumer-state.js";
-import { backoffMs } from "./consumer-view.js";
-import type { JobState } from "./job-table.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { JobAcknowledgement } from "./commands.ts";
+import type { ConsumerState } from "./consumer-state.ts";
+import { backoffMs } from "./consumer-view.ts";
+import type { JobState } from "./job-table.ts";
 
 const EXPIRED = "no acknowledgement came within ackWaitSeconds";
 const DEFAULT_REASONS = {

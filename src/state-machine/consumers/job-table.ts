@@ -2,11 +2,11 @@
  * The jobs of one consumer, indexed by state. The indexes are derived from the jobs, so only the jobs are
  * stored. Every operation except a rebuild stays fast with a million waiting jobs.
  */
-import { COSTS, textCost } from "../footprint.js";
-import { Heap } from "../heap.js";
-import type { JobSource } from "./commands.js";
-import type { ConsumerJob } from "./consumer-view.js";
-import { JobList, OldestFirst } from "./job-lists.js";
+import { COSTS, textCost } from "../footprint.ts";
+import { Heap } from "../heap.ts";
+import type { JobSource } from "./commands.ts";
+import type { ConsumerJob } from "./consumer-view.ts";
+import { JobList, OldestFirst } from "./job-lists.ts";
 
 /**
  * A consumer's jobs are saved to disk in pages, each covering this many consecutive job ids. Only the pages

@@ -1,9 +1,9 @@
 /** Chooses the jobs that a consumer hands to a worker, or to the process that pushes them. */
-import { limits } from "../../base/limits/limits.js";
-import { type EffectList, type Lease, leaseOf, type SessionOwner } from "../effects.js";
-import { intersection, isSameList, NO_FILTERS } from "./consumer-permissions.js";
-import type { ConsumerState } from "./consumer-state.js";
-import type { JobState } from "./job-table.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type EffectList, type Lease, leaseOf, type SessionOwner } from "../effects.ts";
+import { intersection, isSameList, NO_FILTERS } from "./consumer-permissions.ts";
+import type { ConsumerState } from "./consumer-state.ts";
+import type { JobState } from "./job-table.ts";
 
 /**
  * Leases up to `max` of the consumer's jobs for delivery, oldest first, and passes over those whose topic matches

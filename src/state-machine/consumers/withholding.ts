@@ -3,11 +3,11 @@
  * consumer's user may not read it, or if deny rules keep it from all workers. Its queued jobs then leave the
  * window, and its later messages stay on disk behind a bookmark, so the other topics go on.
  */
-import { covers } from "../../base/access/filters.js";
-import type { Permissions } from "../../base/access/permissions.js";
-import { isWildcard } from "../../base/topic-names/topic-name.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { Topic, Topics } from "../topics/topics.js";
+import { covers } from "../../base/access/filters.ts";
+import type { Permissions } from "../../base/access/permissions.ts";
+import { isWildcard } from "../../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { Topic, Topics } from "../topics/topics.ts";
 import {
   includesTopic,
   intersection,
@@ -16,8 +16,8 @@ import {
   NO_FILTERS,
   readableBy,
   type TopicSet,
-} from "./consumer-permissions.js";
-import type { ConsumerState } from "./consumer-state.js";
+} from "./consumer-permissions.ts";
+import type { ConsumerState } from "./consumer-state.ts";
 
 /** The least time for which a worker counts as present after its pull. */
 const PRESENT_MS_MIN = 60_000;

@@ -2,7 +2,7 @@
  * Tracks which dead letters of a consumer or a shared subscription have been redriven or discarded. Their
  * topic is append-only, so these are recorded as ranges of positions.
  */
-import { lowerBound } from "../../../common/search.js";
+import { lowerBound } from "../../../common/search.ts";
 
 /** A range of stream positions, from `after` (exclusive) to `through` (inclusive). */
 export interface PositionRange {

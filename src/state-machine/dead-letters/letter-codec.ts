@@ -1,9 +1,9 @@
 /** Encodes the content of a dead letter in a command, or the fact that its message is no longer stored. */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readContent, writeContent } from "../message-codec.js";
-import { readPublisher, writePublisher } from "../publisher-codec.js";
-import type { Letter } from "./letter-format.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { readContent, writeContent } from "../message-codec.ts";
+import { readPublisher, writePublisher } from "../publisher-codec.ts";
+import type { Letter } from "./letter-format.ts";
 
 /** What follows the first byte. The order is part of the stored format. */
 const LETTER_KINDS = ["none", "content", "content and publisher"] as const;

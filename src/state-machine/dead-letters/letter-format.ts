@@ -3,11 +3,11 @@
  * origin and the failure reason appended as user properties.
  */
 
-import { limits } from "../../base/limits/limits.js";
-import { copyMessage, type MessageContent, type StoredMessage } from "../message.js";
-import { buildMessageProperties, readMessageProperties } from "../message-properties.js";
-import type { Publisher } from "../publisher.js";
-import type { CalendarView } from "../stream/calendar.js";
+import { limits } from "../../base/limits/limits.ts";
+import { copyMessage, type MessageContent, type StoredMessage } from "../message.ts";
+import { buildMessageProperties, readMessageProperties } from "../message-properties.ts";
+import type { Publisher } from "../publisher.ts";
+import type { CalendarView } from "../stream/calendar.ts";
 
 /**
  * The names of the user properties that are appended to a dead letter to describe its origin. Stored dead

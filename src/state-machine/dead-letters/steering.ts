@@ -1,7 +1,7 @@
 /** Applies an operator's requests to redrive or discard the dead letters of a consumer or a shared subscription. */
-import { limits } from "../../base/limits/limits.js";
-import { type CommandResult, DONE } from "../effects.js";
-import type { DeadLetters } from "./dead-letters.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type CommandResult, DONE } from "../effects.ts";
+import type { DeadLetters } from "./dead-letters.ts";
 
 /** A consumer or shared subscription. `counts.dead` is the number of its dead letters that are unhandled. */
 interface LetterOwner {

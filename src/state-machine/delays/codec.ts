@@ -13,11 +13,11 @@
  * - `schedule` is the part of `delay` that makes it repeat, at a fixed interval or by a cron expression.
  * - `recur` runs the repeating publishes that are due. Its second form also publishes overdue one-time ones.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
-import { PUBLISH_CODEC } from "../topics/codec.js";
-import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.ts";
+import { PUBLISH_CODEC } from "../topics/codec.ts";
+import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.ts";
 
 /**
  * The largest valid value of a delayed publish's encoded message expiry. The expiry is a 32-bit number of

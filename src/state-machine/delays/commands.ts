@@ -1,5 +1,5 @@
 /** Defines the commands for delayed publishes and schedules. */
-import type { PublishCommand } from "../topics/commands.js";
+import type { PublishCommand } from "../topics/commands.ts";
 
 /**
  * Publishes messages at a later time. It replaces the pending delayed publishes with the same topic and key

@@ -1,5 +1,5 @@
-import { COSTS, INLINE_BYTES_MAX, newTopicCost, textCost } from "../footprint.js";
-import type { DelayRecord } from "./delay-records.js";
+import { COSTS, INLINE_BYTES_MAX, newTopicCost, textCost } from "../footprint.ts";
+import type { DelayRecord } from "./delay-records.ts";
 
 /**
  * The bytes of memory that a repeating publish needs beyond those of a one-time delayed publish. They cover

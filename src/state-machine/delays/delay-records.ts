@@ -14,16 +14,16 @@
  * which takes a fraction of the space that objects would.
  */
 
-import type { Identity } from "../../base/access/model.js";
-import { ByteReader } from "../../base/codec/byte-reader.js";
-import { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readIdentity, readTokenId, writeIdentity } from "../access/codec.js";
-import type { OutgoingMessage } from "../message.js";
-import { createMessage } from "../message.js";
-import { flagsOfDelivery, readContent, readDelivery, writeContent } from "../message-codec.js";
-import { openRecord, RECORD_VERSION } from "../records/records.js";
-import { readSchedule, writeSchedule } from "./codec.js";
-import type { DelayCommand, Schedule } from "./commands.js";
+import type { Identity } from "../../base/access/model.ts";
+import { ByteReader } from "../../base/codec/byte-reader.ts";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { readIdentity, readTokenId, writeIdentity } from "../access/codec.ts";
+import type { OutgoingMessage } from "../message.ts";
+import { createMessage } from "../message.ts";
+import { flagsOfDelivery, readContent, readDelivery, writeContent } from "../message-codec.ts";
+import { openRecord, RECORD_VERSION } from "../records/records.ts";
+import { readSchedule, writeSchedule } from "./codec.ts";
+import type { DelayCommand, Schedule } from "./commands.ts";
 
 /** The part of a delayed publish that is needed only when it is due. */
 export interface DelayBody

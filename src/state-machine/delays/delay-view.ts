@@ -1,8 +1,8 @@
 /** Defines the read-only view of a pending delayed publish that the protocol servers use. */
 
-import type { AccessRules } from "../../base/access/rules.js";
-import type { OutgoingMessage } from "../message.js";
-import type { Schedule } from "./commands.js";
+import type { AccessRules } from "../../base/access/rules.ts";
+import type { OutgoingMessage } from "../message.ts";
+import type { Schedule } from "./commands.ts";
 
 /**
  * The reasons why a delayed publish would be dropped: the publisher may not write to the topic, or the topic

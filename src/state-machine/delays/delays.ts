@@ -1,17 +1,17 @@
 /** Holds the pending delayed publishes, indexed by topic, key and user, and by due time. */
 
-import type { Identity } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
-import { DueTimes } from "../due-times.js";
-import { INLINE_BYTES_MAX } from "../footprint.js";
-import type { Holdings } from "../holdings.js";
-import type { OutgoingMessage } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
-import type { Topics } from "../topics/topics.js";
-import type { Schedule } from "./commands.js";
-import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "./costs.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.ts";
+import { DueTimes } from "../due-times.ts";
+import { INLINE_BYTES_MAX } from "../footprint.ts";
+import type { Holdings } from "../holdings.ts";
+import type { OutgoingMessage } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.ts";
+import type { Topics } from "../topics/topics.ts";
+import type { Schedule } from "./commands.ts";
+import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "./costs.ts";
 import {
   type DelayBody,
   type DelayRecord,
@@ -23,9 +23,9 @@ import {
   identityIn,
   identityLengthIn,
   tokenIdIn,
-} from "./delay-records.js";
-import type { DelayedView, StopReason } from "./delay-view.js";
-import { TopicDelays } from "./topic-delays.js";
+} from "./delay-records.ts";
+import type { DelayedView, StopReason } from "./delay-view.ts";
+import { TopicDelays } from "./topic-delays.ts";
 
 const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);

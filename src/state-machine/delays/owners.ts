@@ -8,12 +8,12 @@
  *
  * The client also needs permission for the topic, which is checked separately.
  */
-import { ADMINS, type Identity, LOCAL_IDENTITY } from "../../base/access/model.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import type { CommandActor } from "../access/commands.js";
-import { SAFE_ACCESS_SINCE } from "../cluster-version.js";
-import type { DelayedView } from "./delay-view.js";
-import type { DelayedPublishes, PendingPublish } from "./delays.js";
+import { ADMINS, type Identity, LOCAL_IDENTITY } from "../../base/access/model.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import type { CommandActor } from "../access/commands.ts";
+import { SAFE_ACCESS_SINCE } from "../cluster-version.ts";
+import type { DelayedView } from "./delay-view.ts";
+import type { DelayedPublishes, PendingPublish } from "./delays.ts";
 
 interface Rules {
   readonly clusterVersion: number;

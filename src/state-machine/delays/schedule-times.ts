@@ -1,6 +1,6 @@
 /** Time calculations for schedules that need no calendar or time zone data. */
-import { limits } from "../../base/limits/limits.js";
-import type { CronRule, Schedule } from "./commands.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { CronRule, Schedule } from "./commands.ts";
 
 const DAY_MS = 86_400_000;
 const DELAY_MS_MAX = limits.delayDaysMax * DAY_MS;

@@ -3,9 +3,9 @@
  *
  *     topic autoCreate after count message...   (message-codec.ts)
  */
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
-import type { ImportCommand } from "./commands.js";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.ts";
+import type { ImportCommand } from "./commands.ts";
 
 export const IMPORT_CODEC: CommandCodec<ImportCommand> = {
   code: [0x90, 1],

@@ -1,5 +1,5 @@
 /** Defines the command that imports historical readings. */
-import type { PublishCommand } from "../topics/commands.js";
+import type { PublishCommand } from "../topics/commands.ts";
 
 /**
  * Stores imported readings for `topic`. They go into a hidden topic, so that no subscriber receives them. See

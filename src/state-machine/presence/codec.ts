@@ -10,13 +10,13 @@
  * The `hold` command marks a connection as online on a topic, and `release` or `end` undoes that. The `hold`
  * field is an id that pairs them. `announce` turns the publishing of connect and disconnect events on or off.
  */
-import type { CommandCodec } from "../../base/codec/command-codec.js";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
 import type {
   AnnounceClientsCommand,
   EndPresenceCommand,
   HoldPresenceCommand,
   ReleasePresenceCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 const FIRST_BYTE = 0x40;
 

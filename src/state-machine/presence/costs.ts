@@ -1,10 +1,10 @@
 /** Estimates the memory of the retained messages for presence and client events. See footprint.ts. */
-import type { Identity } from "../../base/access/model.js";
-import { clientTopicOf } from "../../base/topic-names/topic-name.js";
-import { COSTS, newTopicCost, textCost } from "../footprint.js";
-import { certificatesCost } from "../sessions/costs.js";
-import type { RetainedMessages } from "../topics/retained.js";
-import type { Topics } from "../topics/topics.js";
+import type { Identity } from "../../base/access/model.ts";
+import { clientTopicOf } from "../../base/topic-names/topic-name.ts";
+import { COSTS, newTopicCost, textCost } from "../footprint.ts";
+import { certificatesCost } from "../sessions/costs.ts";
+import type { RetainedMessages } from "../topics/retained.ts";
+import type { Topics } from "../topics/topics.ts";
 
 /**
  * The fixed bytes of memory for a retained message in which the broker reports whether a client is online. It

@@ -11,13 +11,13 @@
  * `endsAtMs`. From format version 11, a record ends with `Presence.graceToken` and the
  * token of each connection. Each is a flag and, if that is set, an identity.
  */
-import type { Identity } from "../../base/access/model.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import { readIdentity, writeIdentity } from "../access/codec.js";
-import { DueTimes } from "../due-times.js";
-import { nodeOfProcess, type SessionOwner } from "../effects.js";
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import { readIdentity, writeIdentity } from "../access/codec.ts";
+import { DueTimes } from "../due-times.ts";
+import { nodeOfProcess, type SessionOwner } from "../effects.ts";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
@@ -25,10 +25,10 @@ import {
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
-import type { ClientReason } from "../sessions/commands.js";
-import type { Session } from "../sessions/session-view.js";
-import { tokenCost } from "./costs.js";
+} from "../records/records.ts";
+import type { ClientReason } from "../sessions/commands.ts";
+import type { Session } from "../sessions/session-view.ts";
+import { tokenCost } from "./costs.ts";
 
 /** The format version that added the tokens. */
 const RECORD_VERSION_TOKENS = 11;

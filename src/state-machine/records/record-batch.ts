@@ -2,7 +2,7 @@
  * Collects encoded state records in one buffer, so that a checkpoint of many small records needs only one
  * allocation.
  */
-import { ByteWriter } from "../../base/codec/byte-writer.js";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
 
 /**
  * A change to one key of the stored state, where a `null` value deletes the key. It has the same shape as the

@@ -14,11 +14,11 @@
  *                nextSessionNumber nextSource [count [former tag, through]...] [clusterVersion] [lagMs]
  */
 
-import { DAMAGE_REMEDY } from "../../../common/errors.js";
-import { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { FatalError } from "../../base/errors.js";
-import { FIRST_CLUSTER_VERSION } from "../cluster-version.js";
+import { DAMAGE_REMEDY } from "../../../common/errors.ts";
+import { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { FatalError } from "../../base/errors.ts";
+import { FIRST_CLUSTER_VERSION } from "../cluster-version.ts";
 
 /** One key-value record of the stored state. It has the same shape as the state store's entries. */
 export interface StateRecord {

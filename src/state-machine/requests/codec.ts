@@ -4,9 +4,9 @@
  *
  *     reply     topic message
  */
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
-import { type ReplyCommand, replyCommand } from "./commands.js";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.ts";
+import { type ReplyCommand, replyCommand } from "./commands.ts";
 
 export const REPLY_CODEC: CommandCodec<ReplyCommand> = {
   code: [0x58, 0x01],

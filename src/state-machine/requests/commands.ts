@@ -1,5 +1,5 @@
 /** Defines the reply command of request-reply. The request itself is an ordinary publish. */
-import type { OutgoingMessage } from "../message.js";
+import type { OutgoingMessage } from "../message.ts";
 
 /**
  * Delivers a reply to the processes that are waiting for it. It changes no state, so a duplicate or late

@@ -9,16 +9,16 @@
  * `flags` says which limits follow: maximum age, bytes, and messages per topic (`last`). In `measure`, the
  * group in brackets repeats `count` times, once per rule.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
 import type {
   BudgetUse,
   MeasureBudgetsCommand,
   RemoveRetentionCommand,
   RetentionRule,
   SetRetentionCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 const FIRST_BYTE = 0x48;
 

@@ -3,7 +3,7 @@
  * consumers store that fact. This is an index of it, so that a publish need not know about consumers.
  */
 
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
 
 export class FullBacklogs {
   /** The number of full backlogs. It is a field, because every publish reads it. */

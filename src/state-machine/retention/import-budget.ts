@@ -2,7 +2,7 @@
  * The retention rule for imported readings. Its budget is separate from `--retention-bytes` and rejects
  * imports when it is full, so imported and live readings never evict each other.
  */
-import type { RetentionRule } from "./commands.js";
+import type { RetentionRule } from "./commands.ts";
 
 /** The rule that the first import creates. An administrator can change only its `bytes`. */
 export const IMPORT_RULE = {

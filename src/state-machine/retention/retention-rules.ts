@@ -5,8 +5,8 @@
  *
  *     k/NUMBER   the rule as in codec.ts, usedBytes addedBytes
  */
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
@@ -14,11 +14,11 @@ import {
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
-import { readRetentionRule, writeRetentionRule } from "./codec.js";
-import type { BudgetUse, RetentionRule } from "./commands.js";
-import { FullBacklogs } from "./full-backlogs.js";
-import { RuleSet } from "./rule-set.js";
+} from "../records/records.ts";
+import { readRetentionRule, writeRetentionRule } from "./codec.ts";
+import type { BudgetUse, RetentionRule } from "./commands.ts";
+import { FullBacklogs } from "./full-backlogs.ts";
+import { RuleSet } from "./rule-set.ts";
 
 interface Entry {
   readonly number: number;

@@ -2,11 +2,11 @@
  * Finds the retention rule that applies to a topic. A rule set is immutable, so a retention run can use the
  * same set from start to end.
  */
-import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import { specificityOf } from "../../base/topic-names/specificity.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { RetentionRule } from "./commands.js";
-import { IMPORT_RULE } from "./import-budget.js";
+import { isImportedTopic } from "../../base/topic-names/imported-topic.ts";
+import { specificityOf } from "../../base/topic-names/specificity.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { RetentionRule } from "./commands.ts";
+import { IMPORT_RULE } from "./import-budget.ts";
 
 /**
  * The cached result of looking up a topic's retention rule. All topics with the same result share one

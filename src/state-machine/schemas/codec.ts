@@ -4,10 +4,10 @@
  *     change      count [filter text]... filters
  *     violation   topic reason isDeadLettered bridge
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import type { ChangeSchemasCommand, TopicSchema, Violation } from "./commands.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import type { ChangeSchemasCommand, TopicSchema, Violation } from "./commands.ts";
 
 export const CHANGE_SCHEMAS_CODEC: CommandCodec<ChangeSchemasCommand> = {
   code: [0xb0, 1],

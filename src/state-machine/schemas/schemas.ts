@@ -5,11 +5,11 @@
  *     z/0        revision
  *     z/NUMBER   filter text refused hasLast [atMs topic reason user clientId bridge]
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import { specificityOf } from "../../base/topic-names/specificity.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import { specificityOf } from "../../base/topic-names/specificity.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
@@ -17,8 +17,8 @@ import {
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
-import type { TopicSchema } from "./commands.js";
+} from "../records/records.ts";
+import type { TopicSchema } from "./commands.ts";
 
 /** A publish that a schema has refused. The names of its publisher are "" where they are not recorded. */
 export interface Refusal {

@@ -26,19 +26,19 @@
  * The decoder checks every count against the remaining bytes.
  */
 
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
-import { readIdentity, writeIdentity } from "../access/codec.js";
-import { NO_DROPS, readDrops, writeDrops } from "../drops.js";
-import { createMessage } from "../message.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.ts";
+import { readIdentity, writeIdentity } from "../access/codec.ts";
+import { NO_DROPS, readDrops, writeDrops } from "../drops.ts";
+import { createMessage } from "../message.ts";
 import {
   flagsOfMessage,
   MESSAGE_BITS,
   readMessageAfterFlags,
   writeOptionalFields,
-} from "../message-codec.js";
+} from "../message-codec.ts";
 import type {
   AdmitEdgeCommand,
   CloseSessionCommand,
@@ -57,8 +57,8 @@ import type {
   SubscriptionOptions,
   UnsubscribeCommand,
   Will,
-} from "./commands.js";
-import { readExchange, writeExchange } from "./open-exchange.js";
+} from "./commands.ts";
+import { readExchange, writeExchange } from "./open-exchange.ts";
 
 /** The flag bits of an encoded `open-session` command. */
 const OPEN_CLEAN_START = 0x01;

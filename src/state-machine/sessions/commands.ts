@@ -1,8 +1,8 @@
 /** Defines the commands for MQTT sessions and for the nodes that serve them. */
 
-import type { Identity } from "../../base/access/model.js";
-import type { Drop } from "../drops.js";
-import type { OutgoingMessage } from "../message.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Drop } from "../drops.ts";
+import type { OutgoingMessage } from "../message.ts";
 
 /**
  * The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). It also represents

@@ -1,7 +1,7 @@
 /** Estimates the memory use of sessions, subscriptions and will messages. See footprint.ts. */
-import type { Identity } from "../../base/access/model.js";
-import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.js";
-import type { SubscriptionOptions, Will } from "./commands.js";
+import type { Identity } from "../../base/access/model.ts";
+import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.ts";
+import type { SubscriptionOptions, Will } from "./commands.ts";
 
 /**
  * Returns the estimated memory of a will message, in bytes. It includes the topic and retained message that

@@ -3,9 +3,9 @@
  * A session has one tracker for its ordinary subscriptions, and one for each unfinished delivery of retained
  * messages.
  */
-import { firstIndex } from "../../../common/search.js";
-import type { SubscriptionOptions } from "./commands.js";
-import type { DeliveryState, RetainedPass } from "./session-view.js";
+import { firstIndex } from "../../../common/search.ts";
+import type { SubscriptionOptions } from "./commands.ts";
+import type { DeliveryState, RetainedPass } from "./session-view.ts";
 
 const NONE: readonly number[] = Object.freeze([]);
 

@@ -9,27 +9,27 @@
  *
  * `session` and `progress` are the records of session-records.ts. They and `content` begin with their length.
  */
-import { ByteWriter } from "../../base/codec/byte-writer.js";
-import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.js";
-import { limits } from "../../base/limits/limits.js";
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   openRecord,
   RECORD_VERSION_DROPS,
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
+} from "../records/records.ts";
 import {
   decodeProgress,
   decodeSession,
   encodeProgress,
   encodeSession,
   restoreProgress,
-} from "./session-records.js";
-import type { SessionState } from "./session-state.js";
-import type { Session } from "./session-view.js";
+} from "./session-records.ts";
+import type { SessionState } from "./session-state.ts";
+import type { Session } from "./session-view.ts";
 
 export const DISCARDED_SESSION_PREFIX = "x/";
 

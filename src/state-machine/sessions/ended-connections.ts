@@ -16,19 +16,19 @@
  *     l/<session>/<epoch>   session epoch clientId dueMs willTopic node incarnation hasPublisher [publisher]
  */
 
-import { DueTimes } from "../due-times.js";
-import type { SessionOwner } from "../effects.js";
-import { COSTS, publisherCost, textCost } from "../footprint.js";
-import type { Publisher } from "../publisher.js";
-import { readPublisher, writePublisher } from "../publisher-codec.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import { DueTimes } from "../due-times.ts";
+import type { SessionOwner } from "../effects.ts";
+import { COSTS, publisherCost, textCost } from "../footprint.ts";
+import type { Publisher } from "../publisher.ts";
+import { readPublisher, writePublisher } from "../publisher-codec.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   corruptStateError,
   openRecord,
   RECORD_VERSION,
   RECORD_VERSION_PUBLISHER,
   type StateRecord,
-} from "../records/records.js";
+} from "../records/records.ts";
 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
 /** The format version of a record that names the connection's process. Added in cluster version 12. */

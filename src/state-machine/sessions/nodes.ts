@@ -5,10 +5,10 @@
  * A Raft member counts as up until a command declares it down. Edge nodes, which serve clients without being
  * members, come and go in large numbers, so their entries are deleted when they are declared down.
  */
-import { type Applied, isEdge, type SessionOwner } from "../effects.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { encodeNode, encodeOrigin, type NodeRecord, type OriginRecord } from "./session-records.js";
-import type { SessionState } from "./session-state.js";
+import { type Applied, isEdge, type SessionOwner } from "../effects.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { encodeNode, encodeOrigin, type NodeRecord, type OriginRecord } from "./session-records.ts";
+import type { SessionState } from "./session-state.ts";
 
 export const NODE_PREFIX = "n/";
 

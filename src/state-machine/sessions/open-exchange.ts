@@ -7,10 +7,10 @@
  * `flags` gives the QoS, whether PUBREC has arrived, and whether a Subscription Identifier follows.
  * `position` is the message's position in the stream. The caller must store `OpenExchange.source` itself.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
-import type { OpenExchange } from "./commands.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.ts";
+import type { OpenExchange } from "./commands.ts";
 
 const QOS_2 = 0x01;
 const RECEIVED = 0x02;

@@ -4,17 +4,17 @@
  * its QoS 2 handshake must then still be completed.
  */
 
-import { append, dropAt } from "../../../common/lists.js";
-import { firstIndex } from "../../../common/search.js";
-import { deliversTopic } from "../../base/access/filters.js";
-import { narrowedBytes } from "../../base/access/permissions.js";
-import { limits } from "../../base/limits/limits.js";
-import { clientNumberOf } from "../effects.js";
-import type { StoredMessage } from "../message.js";
-import { passCost } from "./costs.js";
-import type { PassProgress } from "./delivery-progress.js";
-import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
-import type { Sessions } from "./sessions.js";
+import { append, dropAt } from "../../../common/lists.ts";
+import { firstIndex } from "../../../common/search.ts";
+import { deliversTopic } from "../../base/access/filters.ts";
+import { narrowedBytes } from "../../base/access/permissions.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { clientNumberOf } from "../effects.ts";
+import type { StoredMessage } from "../message.ts";
+import { passCost } from "./costs.ts";
+import type { PassProgress } from "./delivery-progress.ts";
+import { CHANGED_PROGRESS, type SessionState } from "./session-state.ts";
+import type { Sessions } from "./sessions.ts";
 
 interface OpenPass {
   readonly session: SessionState;

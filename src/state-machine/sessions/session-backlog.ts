@@ -1,5 +1,5 @@
 /** Tells which stored messages an MQTT session has yet to receive. Retention and the eviction of topics keep those. */
-import type { RetainedPass, Session } from "./session-view.js";
+import type { RetainedPass, Session } from "./session-view.ts";
 
 /**
  * Tells retention which messages to keep for an MQTT session. It calls `visit` for each topic filter of the

@@ -33,12 +33,12 @@
  * Sessions are written in version 5, and their progress in version 10.
  */
 
-import { OPEN_IDENTITY } from "../../base/access/model.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readIdentity, writeIdentity } from "../access/codec.js";
-import { NO_DROPS, readDrops, writeDrops } from "../drops.js";
-import { checkedQos, flagsOfDelivery, readDelivery } from "../message-codec.js";
+import { OPEN_IDENTITY } from "../../base/access/model.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { readIdentity, writeIdentity } from "../access/codec.ts";
+import { NO_DROPS, readDrops, writeDrops } from "../drops.ts";
+import { checkedQos, flagsOfDelivery, readDelivery } from "../message-codec.ts";
 import {
   openRecord,
   RECORD_VERSION,
@@ -48,13 +48,13 @@ import {
   RECORD_VERSION_HISTORY,
   RECORD_VERSION_INFLIGHT,
   RECORD_VERSION_LATE,
-} from "../records/records.js";
-import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
-import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
-import { readExchange, writeExchange } from "./open-exchange.js";
-import { ownedWill, SessionState } from "./session-state.js";
-import type { SessionHistory } from "./session-view.js";
-import { StoredSubscription, termsOf } from "./subscription.js";
+} from "../records/records.ts";
+import type { OpenExchange, SubscriptionOptions, Will } from "./commands.ts";
+import { DeliveryProgress, PassProgress } from "./delivery-progress.ts";
+import { readExchange, writeExchange } from "./open-exchange.ts";
+import { ownedWill, SessionState } from "./session-state.ts";
+import type { SessionHistory } from "./session-view.ts";
+import { StoredSubscription, termsOf } from "./subscription.ts";
 
 const SESSION_PERSISTENT = 1;
 const SESSION_OWNED = 2;

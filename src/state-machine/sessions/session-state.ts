@@ -3,17 +3,17 @@
  * lists and sets. Call `Sessions.touch` after every change, so that the change is saved to disk.
  */
 
-import { type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
-import { ownedCopy } from "../../base/codec/owned-copy.js";
-import { NO_DROPS } from "../drops.js";
-import type { SessionOwner, SharedItem } from "../effects.js";
-import { clientPublisher, type Publisher } from "../publisher.js";
-import { NO_PROPERTIES } from "../topics/commands.js";
-import type { OpenExchange, Will } from "./commands.js";
-import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
-import type { Session, SharedMembership } from "./session-view.js";
-import type { StoredSubscription } from "./subscription.js";
-import { SubscriptionTable } from "./subscription-table.js";
+import { type Identity, OPEN_IDENTITY } from "../../base/access/model.ts";
+import { ownedCopy } from "../../base/codec/owned-copy.ts";
+import { NO_DROPS } from "../drops.ts";
+import type { SessionOwner, SharedItem } from "../effects.ts";
+import { clientPublisher, type Publisher } from "../publisher.ts";
+import { NO_PROPERTIES } from "../topics/commands.ts";
+import type { OpenExchange, Will } from "./commands.ts";
+import { DeliveryProgress, type PassProgress } from "./delivery-progress.ts";
+import type { Session, SharedMembership } from "./session-view.ts";
+import type { StoredSubscription } from "./subscription.ts";
+import { SubscriptionTable } from "./subscription-table.ts";
 
 const NONE: readonly never[] = Object.freeze([]);
 const NO_IDS: ReadonlySet<number> = new Set();

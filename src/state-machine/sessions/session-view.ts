@@ -2,10 +2,10 @@
  * Defines the read-only view of a session, from which any node can serve its client. The objects are not
  * copies, and are valid only until the next log entry is applied.
  */
-import type { Identity } from "../../base/access/model.js";
-import type { Drop } from "../drops.js";
-import type { SessionOwner, SharedItem } from "../effects.js";
-import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
+import type { Identity } from "../../base/access/model.ts";
+import type { Drop } from "../drops.ts";
+import type { SessionOwner, SharedItem } from "../effects.ts";
+import type { OpenExchange, SubscriptionOptions, Will } from "./commands.ts";
 
 /** A subscription that matches messages with stream positions above `since`, up to and including `until`. */
 export interface SessionSubscription extends SubscriptionOptions {

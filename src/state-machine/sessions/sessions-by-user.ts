@@ -1,5 +1,5 @@
 /** Finds a user's sessions, so that a change to one user's permissions does not visit everybody's. */
-import type { SessionState } from "./session-state.js";
+import type { SessionState } from "./session-state.ts";
 
 export class SessionsByUser {
   /** A single session is stored without a set, which saves memory in a fleet with a user for each device. */

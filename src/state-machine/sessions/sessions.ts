@@ -3,23 +3,23 @@
  * delay. Session ids are never reused, so a late command for an ended session cannot affect a new one.
  */
 
-import { firstIndex } from "../../../common/search.js";
-import { compareStrings, SortedSet } from "../../../common/sorted-set.js";
-import type { Identity } from "../../base/access/model.js";
-import { limits } from "../../base/limits/limits.js";
-import { type Drop, withDrop } from "../drops.js";
-import { DueTimes } from "../due-times.js";
-import { COSTS } from "../footprint.js";
-import type { Holdings } from "../holdings.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, recordKey } from "../records/records.js";
-import type { Topics } from "../topics/topics.js";
-import type { Will } from "./commands.js";
-import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
-import { encodeProgress, encodeSession } from "./session-records.js";
-import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
-import { SessionsByUser } from "./sessions-by-user.js";
-import type { SubscriptionTable } from "./subscription-table.js";
+import { firstIndex } from "../../../common/search.ts";
+import { compareStrings, SortedSet } from "../../../common/sorted-set.ts";
+import type { Identity } from "../../base/access/model.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { type Drop, withDrop } from "../drops.ts";
+import { DueTimes } from "../due-times.ts";
+import { COSTS } from "../footprint.ts";
+import type { Holdings } from "../holdings.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, recordKey } from "../records/records.ts";
+import type { Topics } from "../topics/topics.ts";
+import type { Will } from "./commands.ts";
+import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.ts";
+import { encodeProgress, encodeSession } from "./session-records.ts";
+import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.ts";
+import { SessionsByUser } from "./sessions-by-user.ts";
+import type { SubscriptionTable } from "./subscription-table.ts";
 
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();

@@ -2,11 +2,11 @@
  * Indexes the subscriptions of one session and keeps their totals, so that a change takes the same time however
  * many there are. Only a connected session with many subscriptions keeps its table between commands.
  */
-import { EMPTY } from "../../../common/lists.js";
-import { narrowedBytes } from "../../base/access/permissions.js";
-import { subscriptionsCost } from "./costs.js";
-import type { Session, SessionSubscription } from "./session-view.js";
-import type { StoredSubscription, SubscriptionTerms } from "./subscription.js";
+import { EMPTY } from "../../../common/lists.ts";
+import { narrowedBytes } from "../../base/access/permissions.ts";
+import { subscriptionsCost } from "./costs.ts";
+import type { Session, SessionSubscription } from "./session-view.ts";
+import type { StoredSubscription, SubscriptionTerms } from "./subscription.ts";
 
 /**
  * Names a subscription that was added, changed or removed. Each edit links to the next one. The table keeps

@@ -2,9 +2,9 @@
  * A memory-efficient representation of subscriptions. They far outnumber sessions and mostly have equal
  * options, so they share their options objects.
  */
-import { areNarrowedAlike } from "../../base/access/filters.js";
-import type { SubscriptionOptions } from "./commands.js";
-import type { SessionSubscription } from "./session-view.js";
+import { areNarrowedAlike } from "../../base/access/filters.ts";
+import type { SubscriptionOptions } from "./commands.ts";
+import type { SessionSubscription } from "./session-view.ts";
 
 /** A subscription's options without its filter; many subscriptions share one object. */
 export interface SubscriptionTerms extends Omit<SubscriptionOptions, "filter"> {

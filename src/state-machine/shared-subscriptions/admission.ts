@@ -1,7 +1,7 @@
 /** Decides who may be a worker of a shared subscription, from cluster version 12. */
-import { ADMINS, type Identity } from "../../base/access/model.js";
-import type { Permissions } from "../../base/access/permissions.js";
-import type { AccessRules } from "../../base/access/rules.js";
+import { ADMINS, type Identity } from "../../base/access/model.ts";
+import type { Permissions } from "../../base/access/permissions.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
 
 /** Returns whether a group's list of named workers admits a client. An empty list admits everybody. */
 export function isNamedWorker(

@@ -3,8 +3,8 @@
  * readers form an audience. Nothing here is stored, and an instance is valid while those members and their
  * permissions stay the same.
  */
-import type { Permissions } from "../../base/access/permissions.js";
-import type { SharedMember } from "./shared-member.js";
+import type { Permissions } from "../../base/access/permissions.ts";
+import type { SharedMember } from "./shared-member.ts";
 
 export interface Audience {
   /** A number that tells the audiences of one instance apart. It is 0 if all members may read the topics. */

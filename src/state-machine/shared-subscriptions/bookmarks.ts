@@ -4,12 +4,12 @@
  *
  *     count (topicId position last messages)...
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { Audience } from "./audiences.js";
-import type { GroupParts } from "./dispatcher.js";
-import { laneKeyOf } from "./key-order.js";
-import type { Destination } from "./waiting-queue.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { Audience } from "./audiences.ts";
+import type { GroupParts } from "./dispatcher.ts";
+import { laneKeyOf } from "./key-order.ts";
+import type { Destination } from "./waiting-queue.ts";
 
 /** A topic whose messages from `position` to `last` are only on disk. `messages` is their number. */
 export interface Bookmark {

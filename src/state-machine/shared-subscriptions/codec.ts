@@ -12,10 +12,10 @@
  *
  * `step` is the distance from the previous position, and `kind` is the QoS, or 3 for an expired message.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { readLetter, writeLetter } from "../dead-letters/letter-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { readLetter, writeLetter } from "../dead-letters/letter-codec.ts";
 import {
   type BuryGroupCommand,
   type DeleteGroupCommand,
@@ -28,7 +28,7 @@ import {
   SHARE_ORDERS,
   type ShareSettings,
   type SteerGroupCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 const FIRST_BYTE = 0xa0;
 

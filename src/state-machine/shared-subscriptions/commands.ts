@@ -1,6 +1,6 @@
 /** Defines the commands for shared subscriptions. All but the first were added in cluster version 12. */
-import type { Letter } from "../dead-letters/letter-format.js";
-import type { LetterPlace } from "../dead-letters/steering.js";
+import type { Letter } from "../dead-letters/letter-format.ts";
+import type { LetterPlace } from "../dead-letters/steering.ts";
 
 /** The orders that a shared subscription can keep. Their order here is part of the stored format. */
 export const SHARE_ORDERS = ["none", "topic"] as const;

@@ -1,14 +1,14 @@
 /** Handles what becomes of the messages that a shared subscription has assigned: responses and disconnects. */
-import type { Drop } from "../drops.js";
-import type { EffectList } from "../effects.js";
-import type { SessionProgress } from "../sessions/commands.js";
-import { give } from "./dispatcher.js";
-import { siblingsOf } from "./group-members.js";
-import { trialPassed } from "./retries.js";
-import type { SharedGroup } from "./shared-group.js";
-import type { SharedMember } from "./shared-member.js";
-import { type HeldItem, keyedWaiting } from "./shared-records.js";
-import { STRIKES_MAX } from "./suspects.js";
+import type { Drop } from "../drops.ts";
+import type { EffectList } from "../effects.ts";
+import type { SessionProgress } from "../sessions/commands.ts";
+import { give } from "./dispatcher.ts";
+import { siblingsOf } from "./group-members.ts";
+import { trialPassed } from "./retries.ts";
+import type { SharedGroup } from "./shared-group.ts";
+import type { SharedMember } from "./shared-member.ts";
+import { type HeldItem, keyedWaiting } from "./shared-records.ts";
+import { STRIKES_MAX } from "./suspects.ts";
 
 const CRASHES = `workers disconnected ${STRIKES_MAX} times while it was their only unacknowledged message, and other messages succeeded in between`;
 const SESSION_ENDED = "its worker's session ended, and at QoS 2 it may not go to another worker";

@@ -1,13 +1,13 @@
 /** Assigns the messages of one shared subscription to its workers, by key or in turn. */
-import { limits } from "../../base/limits/limits.js";
-import type { EffectList } from "../effects.js";
-import type { Audience } from "./audiences.js";
-import { type GroupMembers, siblingsOf } from "./group-members.js";
-import type { Outcomes } from "./outcomes.js";
-import type { Acceptance, SharedMember } from "./shared-member.js";
-import { type HeldItem, keyedHeld, type UnassignedMessage } from "./shared-records.js";
-import type { SharedTally } from "./shared-tally.js";
-import type { WaitingQueue } from "./waiting-queue.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { EffectList } from "../effects.ts";
+import type { Audience } from "./audiences.ts";
+import { type GroupMembers, siblingsOf } from "./group-members.ts";
+import type { Outcomes } from "./outcomes.ts";
+import type { Acceptance, SharedMember } from "./shared-member.ts";
+import { type HeldItem, keyedHeld, type UnassignedMessage } from "./shared-records.ts";
+import type { SharedTally } from "./shared-tally.ts";
+import type { WaitingQueue } from "./waiting-queue.ts";
 
 /**
  * Each shared subscription may always have this many unacknowledged messages, even when the limit for all of

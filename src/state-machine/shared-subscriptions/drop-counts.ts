@@ -2,8 +2,8 @@
  * Counts the messages that one shared subscription has dropped, by cause. Its `history` cannot tell that, because it
  * merges old entries and omits QoS 0. The counts are stored as one number for each cause.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
 
 /** Why a message was dropped. The order is part of the stored format. */
 const CAUSES = ["backlogFull", "noWorker", "workerLeft", "undeliverable"] as const;

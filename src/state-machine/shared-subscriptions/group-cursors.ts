@@ -1,7 +1,7 @@
 /** Tells retention which messages a shared subscription still needs. */
-import type { BacklogCursor } from "../holdings.js";
-import type { Place } from "./outcomes.js";
-import type { SharedGroup } from "./shared-group.js";
+import type { BacklogCursor } from "../holdings.ts";
+import type { Place } from "./outcomes.ts";
+import type { SharedGroup } from "./shared-group.ts";
 
 /**
  * Yields a cursor for the group's filter, and one for its dead letters. A topic that has fallen behind the

@@ -5,11 +5,11 @@
  *     hasOwner [owner cursor redrivenThrough count (after through)... buried dead
  *               count (position topicId attempt reason isRedriven)... count (position topic)...]
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { DeadLetters } from "../dead-letters/dead-letters.js";
-import type { Failure } from "../dead-letters/letter-format.js";
-import { COSTS, textCost } from "../footprint.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { DeadLetters } from "../dead-letters/dead-letters.ts";
+import type { Failure } from "../dead-letters/letter-format.ts";
+import { COSTS, textCost } from "../footprint.ts";
 
 /** A message that has left the queue, and waits for the leader to write its dead letter. */
 export interface DyingMessage extends Failure {

@@ -1,9 +1,9 @@
 /** Keeps the members of one shared subscription, and knows which of them can take a message. */
-import type { RecordBatch } from "../records/record-batch.js";
-import type { SessionState } from "../sessions/session-state.js";
-import { SharedMember, SharedRing } from "./shared-member.js";
-import { memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.js";
-import type { SharedTally } from "./shared-tally.js";
+import type { RecordBatch } from "../records/record-batch.ts";
+import type { SessionState } from "../sessions/session-state.ts";
+import { SharedMember, SharedRing } from "./shared-member.ts";
+import { memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.ts";
+import type { SharedTally } from "./shared-tally.ts";
 
 /** Returns all memberships of a member's session, including the member itself. A crash affects them all. */
 export function siblingsOf(

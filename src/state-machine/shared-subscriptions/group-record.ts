@@ -6,9 +6,9 @@
  *
  * The last three are described in stored-backlog.ts, suspects.ts and group-letters.ts.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   openRecord,
   RECORD_VERSION,
@@ -16,11 +16,11 @@ import {
   RECORD_VERSION_ORDER,
   RECORD_VERSION_STORED_GROUP,
   recordKey,
-} from "../records/records.js";
-import { readDropCounts, writeDropCounts } from "./drop-counts.js";
-import { readGroupLetters, writeGroupLetters } from "./group-letters.js";
-import { END_REASONS, type SharedGroup } from "./shared-group.js";
-import { chunkKey } from "./shared-records.js";
+} from "../records/records.ts";
+import { readDropCounts, writeDropCounts } from "./drop-counts.ts";
+import { readGroupLetters, writeGroupLetters } from "./group-letters.ts";
+import { END_REASONS, type SharedGroup } from "./shared-group.ts";
+import { chunkKey } from "./shared-records.ts";
 
 const STORED_END_REASONS = ["none", ...END_REASONS] as const;
 

@@ -1,10 +1,10 @@
 /** Finds shared subscriptions by number, by name, and by the topics that they match. */
-import { limits } from "../../base/limits/limits.js";
-import { isFinalDeadTopic } from "../../base/topic-names/topic-name.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { TopicRef } from "../message.js";
-import { NOTHING_DROPPED } from "./drop-counts.js";
-import type { SharedGroup } from "./shared-group.js";
+import { limits } from "../../base/limits/limits.ts";
+import { isFinalDeadTopic } from "../../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import type { TopicRef } from "../message.ts";
+import { NOTHING_DROPPED } from "./drop-counts.ts";
+import type { SharedGroup } from "./shared-group.ts";
 
 const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 

@@ -1,15 +1,15 @@
 /** Defines the read-only view of a shared subscription. It is valid only until the next log entry is applied. */
-import type { DeadLetters } from "../dead-letters/dead-letters.js";
-import type { QueueHistoryView } from "../queue-history.js";
-import type { Session } from "../sessions/session-view.js";
-import type { Bookmarks } from "./bookmarks.js";
-import type { DropCounts } from "./drop-counts.js";
-import type { DyingMessage } from "./group-letters.js";
-import type { SharedBacklog } from "./shared-backlog.js";
-import type { SharedGroup } from "./shared-group.js";
-import type { SharedMember } from "./shared-member.js";
-import type { StoredBacklog } from "./stored-backlog.js";
-import type { Suspects } from "./suspects.js";
+import type { DeadLetters } from "../dead-letters/dead-letters.ts";
+import type { QueueHistoryView } from "../queue-history.ts";
+import type { Session } from "../sessions/session-view.ts";
+import type { Bookmarks } from "./bookmarks.ts";
+import type { DropCounts } from "./drop-counts.ts";
+import type { DyingMessage } from "./group-letters.ts";
+import type { SharedBacklog } from "./shared-backlog.ts";
+import type { SharedGroup } from "./shared-group.ts";
+import type { SharedMember } from "./shared-member.ts";
+import type { StoredBacklog } from "./stored-backlog.ts";
+import type { Suspects } from "./suspects.ts";
 
 export type SharedMemberView = Readonly<
   Pick<SharedMember, "qos" | "isSubscribed" | "count" | "isBarred" | "restriction" | "itemAt">

@@ -12,11 +12,11 @@
  * Nothing here is stored. It is an index over the backlog and the unacknowledged messages, which have their
  * keys, and so it takes memory only for keys that have such a message.
  */
-import { avalanche, hashText } from "../hash.js";
-import { Heap } from "../heap.js";
-import type { Audience } from "./audiences.js";
-import type { SharedMember } from "./shared-member.js";
-import type { UnassignedMessage } from "./shared-records.js";
+import { avalanche, hashText } from "../hash.ts";
+import { Heap } from "../heap.ts";
+import type { Audience } from "./audiences.ts";
+import type { SharedMember } from "./shared-member.ts";
+import type { UnassignedMessage } from "./shared-records.ts";
 
 /** Keys are hashed to this many values. Keys with the same hash stay with the same subscriber. */
 const KEY_HASHES = 65_536;

@@ -2,9 +2,9 @@
  * Limits the queues of shared subscriptions below cluster version 12, where they have no backlog on disk. A
  * full queue drops its oldest messages.
  */
-import { maxMinFairCap } from "../../base/limits/limits.js";
-import type { GroupParts } from "./dispatcher.js";
-import type { UnassignedMessage } from "./shared-records.js";
+import { maxMinFairCap } from "../../base/limits/limits.ts";
+import type { GroupParts } from "./dispatcher.ts";
+import type { UnassignedMessage } from "./shared-records.ts";
 
 /**
  * When the queues of all shared subscriptions together reach their limit (`waitingMax`), this fraction of the

@@ -1,11 +1,11 @@
 /** Records what became of the messages that left a shared subscription without a worker's acceptance. */
-import { limits } from "../../base/limits/limits.js";
-import { type DropReason, dropAt } from "../drops.js";
-import { QueueHistory } from "../queue-history.js";
-import { type DropCause, type DropCounts, NOTHING_DROPPED } from "./drop-counts.js";
-import { GroupLetters } from "./group-letters.js";
-import type { SharedTally } from "./shared-tally.js";
-import { Suspects } from "./suspects.js";
+import { limits } from "../../base/limits/limits.ts";
+import { type DropReason, dropAt } from "../drops.ts";
+import { QueueHistory } from "../queue-history.ts";
+import { type DropCause, type DropCounts, NOTHING_DROPPED } from "./drop-counts.ts";
+import { GroupLetters } from "./group-letters.ts";
+import type { SharedTally } from "./shared-tally.ts";
+import { Suspects } from "./suspects.ts";
 
 /** A message, by where it is stored. */
 export interface Place {

@@ -3,13 +3,13 @@
  * disconnects. Each is sent to a worker that has nothing else in flight, which is called a trial.
  * docs/internals/shared-subscriptions.md has the rules.
  */
-import { limits } from "../../base/limits/limits.js";
-import type { EffectList } from "../effects.js";
-import { drainQueue, type GroupParts, giveQueued, hasRoom } from "./dispatcher.js";
-import { siblingsOf } from "./group-members.js";
-import type { Acceptance, SharedMember } from "./shared-member.js";
-import { NO_TRIAL, type UnassignedMessage } from "./shared-records.js";
-import { STRIKES_MAX, type Suspect, workerHashOf } from "./suspects.js";
+import { limits } from "../../base/limits/limits.ts";
+import type { EffectList } from "../effects.ts";
+import { drainQueue, type GroupParts, giveQueued, hasRoom } from "./dispatcher.ts";
+import { siblingsOf } from "./group-members.ts";
+import type { Acceptance, SharedMember } from "./shared-member.ts";
+import { NO_TRIAL, type UnassignedMessage } from "./shared-records.ts";
+import { STRIKES_MAX, type Suspect, workerHashOf } from "./suspects.ts";
 
 interface Retry {
   readonly item: UnassignedMessage;

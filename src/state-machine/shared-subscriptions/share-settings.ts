@@ -3,11 +3,11 @@
  *
  *     b/<name>   name order levels
  */
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, openRecord, RECORD_VERSION_ORDER, type StateRecord } from "../records/records.js";
-import { readShareSettings, writeShareSettings } from "./codec.js";
-import type { ShareSettings } from "./commands.js";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, openRecord, RECORD_VERSION_ORDER, type StateRecord } from "../records/records.ts";
+import { readShareSettings, writeShareSettings } from "./codec.ts";
+import type { ShareSettings } from "./commands.ts";
 
 const PREFIX = "b/";
 

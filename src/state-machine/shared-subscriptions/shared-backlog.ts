@@ -3,9 +3,9 @@
  * that a subscriber returns are inserted near the front. Each chunk is one record, so a checkpoint writes
  * only the chunks that changed.
  */
-import { firstIndex, firstIndexFrom } from "../../../common/search.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { encodeWaiting, type UnassignedMessage } from "./shared-records.js";
+import { firstIndex, firstIndexFrom } from "../../../common/search.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { encodeWaiting, type UnassignedMessage } from "./shared-records.ts";
 
 /**
  * The target number of messages per backlog chunk. Each chunk is one record, which is rewritten whenever it

@@ -3,21 +3,21 @@
  * one member, queued in memory, or only on disk. docs/internals/shared-subscriptions.md explains the design.
  */
 
-import { deadTopicOfGroup } from "../../base/topic-names/topic-name.js";
-import type { EffectList } from "../effects.js";
-import { COSTS, textCost } from "../footprint.js";
-import type { StoredMessage } from "../message.js";
-import type { SessionState } from "../sessions/session-state.js";
-import { drainQueue, type GroupParts, giveNew } from "./dispatcher.js";
-import { GroupMembers } from "./group-members.js";
-import { queueOrDrop } from "./memory-queue.js";
-import { Outcomes } from "./outcomes.js";
-import { Retries } from "./retries.js";
-import type { SharedMember } from "./shared-member.js";
-import { NO_TRIAL, type UnassignedMessage } from "./shared-records.js";
-import type { SharedTally } from "./shared-tally.js";
-import { StoredBacklog } from "./stored-backlog.js";
-import { WaitingQueue } from "./waiting-queue.js";
+import { deadTopicOfGroup } from "../../base/topic-names/topic-name.ts";
+import type { EffectList } from "../effects.ts";
+import { COSTS, textCost } from "../footprint.ts";
+import type { StoredMessage } from "../message.ts";
+import type { SessionState } from "../sessions/session-state.ts";
+import { drainQueue, type GroupParts, giveNew } from "./dispatcher.ts";
+import { GroupMembers } from "./group-members.ts";
+import { queueOrDrop } from "./memory-queue.ts";
+import { Outcomes } from "./outcomes.ts";
+import { Retries } from "./retries.ts";
+import type { SharedMember } from "./shared-member.ts";
+import { NO_TRIAL, type UnassignedMessage } from "./shared-records.ts";
+import type { SharedTally } from "./shared-tally.ts";
+import { StoredBacklog } from "./stored-backlog.ts";
+import { WaitingQueue } from "./waiting-queue.ts";
 
 /** What can end a group: its last worker, that worker's session, or an operator. The order is part of the stored format. */
 export const END_REASONS = [

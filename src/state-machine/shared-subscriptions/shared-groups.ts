@@ -4,27 +4,27 @@
  * disconnects later in the same batch.
  */
 
-import { NO_PERMISSIONS } from "../../base/access/permissions.js";
-import type { AccessRules } from "../../base/access/rules.js";
-import { limits } from "../../base/limits/limits.js";
-import { STORED_GROUPS_SINCE } from "../cluster-version.js";
-import { DueTimes } from "../due-times.js";
-import type { EffectList } from "../effects.js";
-import { COSTS } from "../footprint.js";
-import type { BacklogCursor } from "../holdings.js";
-import type { StoredMessage, TopicRef } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import { NO_PERMISSIONS } from "../../base/access/permissions.ts";
+import type { AccessRules } from "../../base/access/rules.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { STORED_GROUPS_SINCE } from "../cluster-version.ts";
+import { DueTimes } from "../due-times.ts";
+import type { EffectList } from "../effects.ts";
+import { COSTS } from "../footprint.ts";
+import type { BacklogCursor } from "../holdings.ts";
+import type { StoredMessage, TopicRef } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   DROP_COUNTS_SINCE,
   DROPS_SINCE,
   FAIR_QUOTAS_SINCE,
   SHARED_WINDOWS_SINCE,
   UNCONFIRMED_SINCE,
-} from "../replay-rules.js";
-import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
-import type { SessionState } from "../sessions/session-state.js";
-import { isNamedWorker, mayJoin } from "./admission.js";
-import type { ShareSettings } from "./commands.js";
+} from "../replay-rules.ts";
+import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.ts";
+import type { SessionState } from "../sessions/session-state.ts";
+import { isNamedWorker, mayJoin } from "./admission.ts";
+import type { ShareSettings } from "./commands.ts";
 import {
   applyResponses,
   blame,
@@ -35,16 +35,16 @@ import {
   releaseAll,
   requeueUnreadable,
   takeBackUnsent,
-} from "./deliveries.js";
-import { cursorsOf } from "./group-cursors.js";
-import { writeGroup, writeGroupChanges } from "./group-record.js";
-import { GroupTable } from "./group-table.js";
-import { shedLargest } from "./memory-queue.js";
-import { ShareSettingsTable } from "./share-settings.js";
-import { type EndReason, SharedGroup } from "./shared-group.js";
-import type { SharedMember } from "./shared-member.js";
-import { NO_WINDOW } from "./shared-records.js";
-import type { SharedTally } from "./shared-tally.js";
+} from "./deliveries.ts";
+import { cursorsOf } from "./group-cursors.ts";
+import { writeGroup, writeGroupChanges } from "./group-record.ts";
+import { GroupTable } from "./group-table.ts";
+import { shedLargest } from "./memory-queue.ts";
+import { ShareSettingsTable } from "./share-settings.ts";
+import { type EndReason, SharedGroup } from "./shared-group.ts";
+import type { SharedMember } from "./shared-member.ts";
+import { NO_WINDOW } from "./shared-records.ts";
+import type { SharedTally } from "./shared-tally.ts";
 
 const ORDER_BYTES_MAX = COSTS.orderedMessage + COSTS.orderedKey;
 

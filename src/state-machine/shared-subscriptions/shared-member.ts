@@ -2,12 +2,12 @@
  * Defines the members of a shared subscription and the round robin between them. A session stays a member
  * after unsubscribing, until its deliveries are complete.
  */
-import { firstIndex } from "../../../common/search.js";
-import type { Permissions } from "../../base/access/permissions.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import type { SessionState } from "../sessions/session-state.js";
-import type { SharedMembership } from "../sessions/session-view.js";
-import { encodeMember, type HeldItem, memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.js";
+import { firstIndex } from "../../../common/search.ts";
+import type { Permissions } from "../../base/access/permissions.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import type { SessionState } from "../sessions/session-state.ts";
+import type { SharedMembership } from "../sessions/session-view.ts";
+import { encodeMember, type HeldItem, memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.ts";
 
 export class SharedMember implements SharedMembership {
   readonly session: SessionState;

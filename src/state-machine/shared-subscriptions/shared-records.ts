@@ -20,9 +20,9 @@
  *   (group-record.ts). An `m` record has `window` as in version 11, and `trial`, which is `state sinceMs size`. In
  *   `m` and `q` records, flags mark QoS 0 and the presence of `keyHash`.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { SharedItem } from "../effects.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { SharedItem } from "../effects.ts";
 import {
   openRecord,
   RECORD_VERSION,
@@ -31,7 +31,7 @@ import {
   RECORD_VERSION_WINDOW,
   recordKey,
   recordNumberOf,
-} from "../records/records.js";
+} from "../records/records.ts";
 
 export const SHARED_GROUP_PREFIX = "g/";
 

@@ -1,5 +1,5 @@
-import type { Permissions } from "../../base/access/permissions.js";
-import type { SessionState } from "../sessions/session-state.js";
+import type { Permissions } from "../../base/access/permissions.ts";
+import type { SessionState } from "../sessions/session-state.ts";
 
 /** The limits and counters that apply across all shared subscriptions, and what each needs from the state. */
 export interface SharedTally {

@@ -4,16 +4,16 @@
  *
  *     revision after through messages replayThrough isEstimate hasGap bookmarks   (bookmarks.ts)
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { PositionRange } from "../dead-letters/dead-letters.js";
-import { gapBetween } from "../drops.js";
-import type { Audience } from "./audiences.js";
-import { type Bookmark, Bookmarks } from "./bookmarks.js";
-import type { FillGroupCommand, FoundMessage } from "./commands.js";
-import type { GroupParts } from "./dispatcher.js";
-import type { Place } from "./outcomes.js";
-import { keyedWaiting, type UnassignedMessage } from "./shared-records.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { PositionRange } from "../dead-letters/dead-letters.ts";
+import { gapBetween } from "../drops.ts";
+import type { Audience } from "./audiences.ts";
+import { type Bookmark, Bookmarks } from "./bookmarks.ts";
+import type { FillGroupCommand, FoundMessage } from "./commands.ts";
+import type { GroupParts } from "./dispatcher.ts";
+import type { Place } from "./outcomes.ts";
+import { keyedWaiting, type UnassignedMessage } from "./shared-records.ts";
 
 export class StoredBacklog {
   readonly bookmarks: Bookmarks;

@@ -5,10 +5,10 @@
  *
  *     round provenRound count position... count (position topicId disconnects strikes round atMs worker session)...
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { hashText } from "../hash.js";
-import type { SharedMember } from "./shared-member.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { hashText } from "../hash.ts";
+import type { SharedMember } from "./shared-member.ts";
 
 /** The number of disconnects from which a message is sent alone. */
 const DISCONNECTS_HELD_BACK = 2;

@@ -2,14 +2,14 @@
  * The messages that a shared subscription queues in memory, with indexes that tell which worker may get each.
  * Only `backlog` is stored. When the order or the workers' permissions change, the indexes are built anew.
  */
-import { type Audience, Audiences } from "./audiences.js";
-import type { GroupMembers } from "./group-members.js";
-import { KeyOrder, keyHashOf } from "./key-order.js";
-import type { Outcomes, Place } from "./outcomes.js";
-import { SharedBacklog } from "./shared-backlog.js";
-import type { SharedMember } from "./shared-member.js";
-import { type HeldItem, keyedHeld, keyedWaiting, type UnassignedMessage } from "./shared-records.js";
-import type { SharedTally } from "./shared-tally.js";
+import { type Audience, Audiences } from "./audiences.ts";
+import type { GroupMembers } from "./group-members.ts";
+import { KeyOrder, keyHashOf } from "./key-order.ts";
+import type { Outcomes, Place } from "./outcomes.ts";
+import { SharedBacklog } from "./shared-backlog.ts";
+import type { SharedMember } from "./shared-member.ts";
+import { type HeldItem, keyedHeld, keyedWaiting, type UnassignedMessage } from "./shared-records.ts";
+import type { SharedTally } from "./shared-tally.ts";
 
 /** Who gets a topic's messages: the worker that has its key in an ordered subscription, or else its audience. */
 export interface Destination {

@@ -10,11 +10,11 @@
  *
  * An offset is stored as its absolute value, followed by 1 if it is negative and otherwise 0.
  */
-import { lowerBound } from "../../../common/search.js";
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { openRecord, type StateRecord } from "../records/records.js";
+import { lowerBound } from "../../../common/search.ts";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { openRecord, type StateRecord } from "../records/records.ts";
 
 /**
  * A period during which the cluster ran without an outage or a correction of the wall clock. Within it,

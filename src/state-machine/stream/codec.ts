@@ -8,15 +8,15 @@
  *     correct   offset, as in calendar.ts      records a change of the wall clock
  *     downtime  stoppedMs lengthMs nextDelay   records an outage that was noticed late
  */
-import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { readOffset, writeOffset } from "./calendar.js";
+import type { CommandCodec } from "../../base/codec/command-codec.ts";
+import { readOffset, writeOffset } from "./calendar.ts";
 import type {
   AdoptClusterVersionCommand,
   CorrectDatesCommand,
   CountDowntimeCommand,
   GenesisCommand,
   TickCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 /**
  * The flag bits of an encoded `GenesisCommand`. Each is set if the command has the optional field of the same

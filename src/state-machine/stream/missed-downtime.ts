@@ -10,11 +10,11 @@
  *
  *     downtime   count (stoppedMs lengthMs)...
  */
-import { lowerBound } from "../../../common/search.js";
-import type { StoredMessage } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { openRecord, type StateRecord } from "../records/records.js";
-import type { CountDowntimeCommand } from "./commands.js";
+import { lowerBound } from "../../../common/search.ts";
+import type { StoredMessage } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { openRecord, type StateRecord } from "../records/records.ts";
+import type { CountDowntimeCommand } from "./commands.ts";
 
 type Stop = Pick<CountDowntimeCommand, "stoppedMs" | "lengthMs">;
 

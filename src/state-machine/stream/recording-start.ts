@@ -4,9 +4,9 @@
  *
  *     recording   drops clientEvents [unconfirmed count (filter position)...]
  */
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { openRecord, RECORD_VERSION_UNCONFIRMED, type StateRecord } from "../records/records.js";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { openRecord, RECORD_VERSION_UNCONFIRMED, type StateRecord } from "../records/records.ts";
 
 const KEY = "recording";
 /** The limits on the ended shared subscriptions that are remembered with their filter. */

@@ -15,13 +15,13 @@
  * - `ageMs` and `bytes` are retention limits. `end` removes topics that retention has emptied.
  */
 
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
-import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
-import { FatalError } from "../../base/errors.js";
-import type { OutgoingMessage } from "../message.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.ts";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.ts";
+import { FatalError } from "../../base/errors.ts";
+import type { OutgoingMessage } from "../message.ts";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.ts";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
@@ -29,7 +29,7 @@ import type {
   EvictTopicsCommand,
   PublishCommand,
   UpdateTopicCommand,
-} from "./commands.js";
+} from "./commands.ts";
 
 /** The flag bits of an encoded `publish` command. */
 const PUBLISH_SAME_TOPIC = 0x08;

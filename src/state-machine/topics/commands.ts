@@ -1,7 +1,7 @@
 /** Defines the commands that publish messages and manage topics. */
-import type { OutgoingMessage } from "../message.js";
+import type { OutgoingMessage } from "../message.ts";
 
-export { NO_PROPERTIES } from "../message-properties.js";
+export { NO_PROPERTIES } from "../message-properties.ts";
 
 /** A topic's retention limits. An omitted field means the node's default, and 0 is not allowed. */
 export interface Retention {

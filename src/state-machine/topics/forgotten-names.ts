@@ -8,17 +8,17 @@
  *
  *     f/<bucket>   (hash position)...
  */
-import { ownedCopy } from "../../base/codec/owned-copy.js";
-import { COSTS } from "../footprint.js";
-import { hashText } from "../hash.js";
-import type { RecordBatch } from "../records/record-batch.js";
+import { ownedCopy } from "../../base/codec/owned-copy.ts";
+import { COSTS } from "../footprint.ts";
+import { hashText } from "../hash.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
 import {
   openRecord,
   RECORD_VERSION,
   recordKey,
   recordNumberOf,
   type StateRecord,
-} from "../records/records.js";
+} from "../records/records.ts";
 
 /**
  * The number of buckets in the hash table of removed topics' names. The table holds about the last million

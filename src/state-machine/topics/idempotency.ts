@@ -3,13 +3,13 @@
  * without being applied again. Keys expire by the cluster's replicated clock. A full table evicts the oldest
  * key of the user with the most keys, identically on every node.
  */
-import type { Published } from "../effects.js";
-import { COSTS, keyCost } from "../footprint.js";
-import type { Holdings } from "../holdings.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { KeyEntry, KeyList, keyEntryNameOf } from "./key-lists.js";
-import { KeyQueues } from "./key-queues.js";
-import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from "./topic-records.js";
+import type { Published } from "../effects.ts";
+import { COSTS, keyCost } from "../footprint.ts";
+import type { Holdings } from "../holdings.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { KeyEntry, KeyList, keyEntryNameOf } from "./key-lists.ts";
+import { KeyQueues } from "./key-queues.ts";
+import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from "./topic-records.ts";
 
 /**
  * The maximum number of idempotency keys that expire per log entry, which bounds the work after a long idle

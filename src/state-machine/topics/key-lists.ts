@@ -3,7 +3,7 @@
  * in the keys themselves, so each key costs a fixed amount of memory. Arrays and maps would build up unused
  * capacity as old keys are removed and new ones added.
  */
-import type { IdempotencyRecord } from "./topic-records.js";
+import type { IdempotencyRecord } from "./topic-records.ts";
 
 /**
  * Returns the map key for a topic's idempotency key. It uses `join` to get a flat string, because V8 stores a

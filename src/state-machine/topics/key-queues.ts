@@ -1,6 +1,6 @@
 /** Keeps each user's idempotency keys in order of age, to choose the key to evict when the table is full. */
-import { DueTimes } from "../due-times.js";
-import { type KeyEntry, KeyList } from "./key-lists.js";
+import { DueTimes } from "../due-times.ts";
+import { type KeyEntry, KeyList } from "./key-lists.ts";
 
 /**
  * A user's entry in the heap that decides whose idempotency key is evicted next. The user with the most keys

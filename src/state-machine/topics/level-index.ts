@@ -7,8 +7,8 @@
  * first use, in one pass over the topics, and takes about 17 bytes for each topic with a fitting number of
  * levels. The tables are a cache: they are not replicated, and no result depends on which of them exist.
  */
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { TopicRef } from "../message.js";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import type { TopicRef } from "../message.ts";
 
 /** The maximum number of tables, which bounds the work of adding a topic. */
 const TABLES_MAX = 16;

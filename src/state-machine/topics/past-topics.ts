@@ -5,12 +5,12 @@
  * the highest offset and stream position are kept, and since cluster version 12 that position for a few
  * patterns of names.
  */
-import { mayMatchPattern, patternOf } from "../../base/topic-names/name-pattern.js";
-import { COSTS, textCost } from "../footprint.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
-import { decodePastTopic, encodePastTopic, type PastTopic } from "./topic-records.js";
-import { TopicTree } from "./topic-tree.js";
+import { mayMatchPattern, patternOf } from "../../base/topic-names/name-pattern.ts";
+import { COSTS, textCost } from "../footprint.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { recordKey, recordNumberOf, type StateRecord } from "../records/records.ts";
+import { decodePastTopic, encodePastTopic, type PastTopic } from "./topic-records.ts";
+import { TopicTree } from "./topic-tree.ts";
 
 /**
  * The number of removed empty topics that are remembered by name, at about 350 bytes each. It affects

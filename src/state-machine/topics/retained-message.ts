@@ -3,13 +3,13 @@
  * whole log entry in memory.
  */
 
-import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
-import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
-import type { StoredMessage, TopicRef } from "../message.js";
-import { copyMessage } from "../message.js";
-import type { Publisher } from "../publisher.js";
-import { NO_PROPERTIES } from "./commands.js";
-import type { RetainedRecord } from "./topic-records.js";
+import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.ts";
+import { INLINE_BYTES_MAX, type Sized } from "../footprint.ts";
+import type { StoredMessage, TopicRef } from "../message.ts";
+import { copyMessage } from "../message.ts";
+import type { Publisher } from "../publisher.ts";
+import { NO_PROPERTIES } from "./commands.ts";
+import type { RetainedRecord } from "./topic-records.ts";
 
 export class RetainedMessage implements StoredMessage {
   /**

@@ -4,16 +4,16 @@
  * deleted when its space is needed.
  */
 
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { type Due, DueTimes } from "../due-times.js";
-import { publisherCost, retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
-import type { Holdings } from "../holdings.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { recordKey } from "../records/records.js";
-import { RetainedMessage } from "./retained-message.js";
-import { encodeRetained } from "./topic-records.js";
-import { TopicTree } from "./topic-tree.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { type Due, DueTimes } from "../due-times.ts";
+import { publisherCost, retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.ts";
+import type { Holdings } from "../holdings.ts";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { recordKey } from "../records/records.ts";
+import { RetainedMessage } from "./retained-message.ts";
+import { encodeRetained } from "./topic-records.ts";
+import { TopicTree } from "./topic-tree.ts";
 
 /**
  * The estimated cost of testing one topic against a set of filters, measured in steps through the topic tree.

@@ -21,12 +21,12 @@
  * retained message that has a `publisher` always has the field `user`, which may then be empty.
  */
 
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { hashText } from "../hash.js";
-import type { StoredMessage } from "../message.js";
-import { checkedQos } from "../message-codec.js";
-import { readPublisher, writePublisher } from "../publisher-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { hashText } from "../hash.ts";
+import type { StoredMessage } from "../message.ts";
+import { checkedQos } from "../message-codec.ts";
+import { readPublisher, writePublisher } from "../publisher-codec.ts";
 import {
   isFirstVersion,
   openRecord,
@@ -37,8 +37,8 @@ import {
   RECORD_VERSION_PUBLISHER,
   RECORD_VERSION_USERS,
   recordKey,
-} from "../records/records.js";
-import { NO_PROPERTIES, type Retention } from "./commands.js";
+} from "../records/records.ts";
+import { NO_PROPERTIES, type Retention } from "./commands.ts";
 
 /** The stored fields of a topic. Its id is in the record key. */
 export interface TopicRecord {

@@ -1,9 +1,9 @@
 /** Lists in name order the topics that may match some filters, for the routes that return them in pages. */
-import { stemsOf } from "../../base/topic-names/topic-name.js";
-import { isListedTopic } from "../../base/topic-names/topic-pool.js";
-import type { TopicRef } from "../message.js";
-import { hasLevelAfterWildcard } from "./level-index.js";
-import type { Topics } from "./topics.js";
+import { stemsOf } from "../../base/topic-names/topic-name.ts";
+import { isListedTopic } from "../../base/topic-names/topic-pool.ts";
+import type { TopicRef } from "../message.ts";
+import { hasLevelAfterWildcard } from "./level-index.ts";
+import type { Topics } from "./topics.ts";
 
 const TOPICS_PER_STEP = 256;
 

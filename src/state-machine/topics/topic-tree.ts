@@ -4,10 +4,10 @@
  * names share, because a branch uses four times the memory of a leaf. A `+` has to try every child of a
  * branch, so a filter for which that finds little uses a `LevelIndex` instead.
  */
-import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { COSTS } from "../footprint.js";
-import type { TopicRef } from "../message.js";
-import { LevelIndex } from "./level-index.js";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import { COSTS } from "../footprint.ts";
+import type { TopicRef } from "../message.ts";
+import { LevelIndex } from "./level-index.ts";
 
 /** A walk of the tree is abandoned once it has taken this many steps, plus `STEPS_PER_FIND` for each match. */
 const STEPS_BASE = 128;

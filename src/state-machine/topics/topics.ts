@@ -3,19 +3,19 @@
  * deleted topic cannot reappear under a new topic of the same name.
  */
 
-import { firstIndex, firstIndexFrom } from "../../../common/search.js";
-import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.js";
-import { isListedTopic, type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import { newTopicCost, topicCost } from "../footprint.js";
-import type { Holdings } from "../holdings.js";
-import type { TopicRef } from "../message.js";
-import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
-import type { RuledTopic } from "../retention/rule-set.js";
-import type { Retention } from "./commands.js";
-import { LevelIndex } from "./level-index.js";
-import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
-import { joinSection, moveToSection, type SectionedTopic, sumOfOffsets } from "./topic-sections.js";
+import { firstIndex, firstIndexFrom } from "../../../common/search.ts";
+import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.ts";
+import { isListedTopic, type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
+import { newTopicCost, topicCost } from "../footprint.ts";
+import type { Holdings } from "../holdings.ts";
+import type { TopicRef } from "../message.ts";
+import type { RecordBatch } from "../records/record-batch.ts";
+import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.ts";
+import type { RuledTopic } from "../retention/rule-set.ts";
+import type { Retention } from "./commands.ts";
+import { LevelIndex } from "./level-index.ts";
+import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.ts";
+import { joinSection, moveToSection, type SectionedTopic, sumOfOffsets } from "./topic-sections.ts";
 
 /** A read-only view of a topic. It is valid only until the next log entry is applied. */
 export interface Topic extends TopicRef, RuledTopic, SectionedTopic {

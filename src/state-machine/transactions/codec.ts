@@ -14,18 +14,18 @@
  * Type 1 tests the version of a topic's retained message. The commands in `write` include their own type code
  * and topic. `expiry` is the message's lifetime in seconds plus 1, or 0 for none.
  */
-import type { ByteReader } from "../../base/codec/byte-reader.js";
-import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
-import { DELAY_CODEC } from "../delays/codec.js";
-import { PUBLISH_CODEC } from "../topics/codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.ts";
+import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.ts";
+import { DELAY_CODEC } from "../delays/codec.ts";
+import { PUBLISH_CODEC } from "../topics/codec.ts";
 import {
   type HeldJob,
   immediateWrite,
   type TransactionCommand,
   type TransactionCondition,
   type Write,
-} from "./commands.js";
+} from "./commands.ts";
 
 export const TRANSACTION_CODEC: CommandCodec<TransactionCommand> = {
   code: [0x50, 0x01],

@@ -1,6 +1,6 @@
 /** Defines the transaction command, which also implements conditional publishes and JSON merge patches. */
-import type { DelayCommand } from "../delays/commands.js";
-import type { PublishCommand } from "../topics/commands.js";
+import type { DelayCommand } from "../delays/commands.ts";
+import type { PublishCommand } from "../topics/commands.ts";
 
 /**
  * The version of a retained message, for conditional publishes. It consists of the message's position in the

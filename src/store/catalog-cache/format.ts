@@ -11,12 +11,12 @@
  *     file  crc u32 of the rest | version | content, mostly as varints
  */
 import { crc32 } from "node:zlib";
-import { ByteReader } from "../../base/codec/byte-reader.js";
-import { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { StoredTopicState } from "../messages/memory/topic-table.js";
-import type { SealedSegment } from "../messages/segments/segment-catalog.js";
-import { TopicBitmap } from "../messages/segments/topic-bitmap.js";
-import type { SavedUsage, UsageBasis } from "../retention/saved-usage.js";
+import { ByteReader } from "../../base/codec/byte-reader.ts";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { StoredTopicState } from "../messages/memory/topic-table.ts";
+import type { SealedSegment } from "../messages/segments/segment-catalog.ts";
+import { TopicBitmap } from "../messages/segments/topic-bitmap.ts";
+import type { SavedUsage, UsageBasis } from "../retention/saved-usage.ts";
 
 export const COUNTS_FILE = "counts.cache";
 export const SEGMENTS_FILE = "segments.cache";

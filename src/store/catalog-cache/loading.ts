@@ -1,12 +1,12 @@
 /** Reads the cache of the catalog at startup, and checks it against the files. See format.ts. */
-import { type Disk, readWhole, unlessMissing } from "../../../common/disk.js";
-import { unlessDamaged } from "../../../common/errors.js";
-import type { StoreMark } from "../message-store.js";
-import { storeFileName } from "../messages/format/segment-format.js";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import { countMessages } from "../messages/recovery/recovery.js";
-import type { SealedSegment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { SavedUsage, SavedUsages } from "../retention/saved-usage.js";
+import { type Disk, readWhole, unlessMissing } from "../../../common/disk.ts";
+import { unlessDamaged } from "../../../common/errors.ts";
+import type { StoreMark } from "../message-store.ts";
+import { storeFileName } from "../messages/format/segment-format.ts";
+import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import { countMessages } from "../messages/recovery/recovery.ts";
+import type { SealedSegment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { SavedUsage, SavedUsages } from "../retention/saved-usage.ts";
 import {
   COUNTS_FILE,
   decodeCounts,
@@ -14,7 +14,7 @@ import {
   fingerprintOf,
   type SavedCounts,
   SEGMENTS_FILE,
-} from "./format.js";
+} from "./format.ts";
 
 /** The number of segments whose sizes are checked at once. */
 const CHECKED_AT_ONCE = 16;

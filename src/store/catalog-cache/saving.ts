@@ -4,16 +4,16 @@
  * The cache covers only segments that were sealed before the last checkpoint, because startup cuts off later
  * messages. Its files are not synced: after a power loss, startup finds them damaged or outdated, and reads the indexes.
  */
-import { writeFully } from "../../../common/disk.js";
-import type { StoreMark } from "../message-store.js";
-import { PAYLOAD_BYTES } from "../messages/memory/message-page.js";
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
-import type { TopicTable } from "../messages/memory/topic-table.js";
-import type { LargeTopics, SealedSegment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { SegmentWriter } from "../messages/writing/segment-writer.js";
-import type { SegmentDiskUsage } from "../retention/disk-usage.js";
-import { basisOf, savedUsageOf } from "../retention/saved-usage.js";
-import type { SegmentUsage } from "../retention/segment-usage.js";
+import { writeFully } from "../../../common/disk.ts";
+import type { StoreMark } from "../message-store.ts";
+import { PAYLOAD_BYTES } from "../messages/memory/message-page.ts";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
+import type { TopicTable } from "../messages/memory/topic-table.ts";
+import type { LargeTopics, SealedSegment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { SegmentWriter } from "../messages/writing/segment-writer.ts";
+import type { SegmentDiskUsage } from "../retention/disk-usage.ts";
+import { basisOf, savedUsageOf } from "../retention/saved-usage.ts";
+import type { SegmentUsage } from "../retention/segment-usage.ts";
 import {
   COUNTS_FILE,
   encodeCounts,
@@ -21,8 +21,8 @@ import {
   fingerprintOf,
   SEGMENTS_FILE,
   type TopicCounts,
-} from "./format.js";
-import { type LoadedCache, removeCache } from "./loading.js";
+} from "./format.ts";
+import { type LoadedCache, removeCache } from "./loading.ts";
 
 /**
  * A store has a cache from this many sealed segments on. The list of segments is saved again when half as many have

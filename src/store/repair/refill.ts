@@ -5,8 +5,8 @@
  * files. Messages are therefore collected one by one, until as many are found as were lost.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -16,19 +16,19 @@ import {
   encodedBytesMaxOf,
   isIntactBlock,
   scratch,
-} from "../messages/format/block.js";
+} from "../messages/format/block.ts";
 import {
   decodePieceRecord,
   isPiece,
   MESSAGE_PIECE,
   openPiece,
   PieceCursor,
-} from "../messages/format/piece.js";
-import { isLive } from "../messages/memory/holes.js";
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
-import type { TopicTable } from "../messages/memory/topic-table.js";
-import type { Extent } from "../messages/recovery/salvage.js";
-import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.js";
+} from "../messages/format/piece.ts";
+import { isLive } from "../messages/memory/holes.ts";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
+import type { TopicTable } from "../messages/memory/topic-table.ts";
+import type { Extent } from "../messages/recovery/salvage.ts";
+import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.ts";
 
 /**
  * The approximate maximum number of messages that the repair of a file decodes at once. This bounds its

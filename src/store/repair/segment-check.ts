@@ -3,14 +3,14 @@
  * hide that a file is missing.
  */
 
-import type { Pace } from "../../../common/disk.js";
-import { unlessDamaged } from "../../../common/errors.js";
-import { storeFileName } from "../messages/format/segment-format.js";
-import type { SegmentIndex } from "../messages/format/segment-index.js";
-import type { SegmentMetadata } from "../messages/format/sidecar.js";
-import { Salvage } from "../messages/recovery/salvage.js";
-import { SealedIndex } from "../messages/segments/sealed-index.js";
-import type { StorePorts } from "../messages/segments/segment-catalog.js";
+import type { Pace } from "../../../common/disk.ts";
+import { unlessDamaged } from "../../../common/errors.ts";
+import { storeFileName } from "../messages/format/segment-format.ts";
+import type { SegmentIndex } from "../messages/format/segment-index.ts";
+import type { SegmentMetadata } from "../messages/format/sidecar.ts";
+import { Salvage } from "../messages/recovery/salvage.ts";
+import { SealedIndex } from "../messages/segments/sealed-index.ts";
+import type { StorePorts } from "../messages/segments/segment-catalog.ts";
 
 export interface SegmentFiles extends SegmentMetadata {
   readonly directory: string;

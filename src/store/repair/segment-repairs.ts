@@ -4,29 +4,29 @@
  * the copy is durable and verified, so after a crash the repair can simply start again.
  */
 
-import { type Pace, readWhole } from "../../../common/disk.js";
-import { isDamage, unlessDamaged } from "../../../common/errors.js";
-import { firstIndex } from "../../../common/search.js";
-import { JangadaError } from "../../base/errors.js";
-import { scratch } from "../messages/format/block.js";
-import { topicRangeOf } from "../messages/format/piece.js";
-import { parseStoreFileName, type StoreFileKind, storeFileName } from "../messages/format/segment-format.js";
-import { encodeSidecar } from "../messages/format/sidecar.js";
-import { HoleList, isLive } from "../messages/memory/holes.js";
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
-import type { TopicTable } from "../messages/memory/topic-table.js";
-import { checkStoreFile } from "../messages/recovery/file-check.js";
-import { countMessages } from "../messages/recovery/recovery.js";
-import { type GroupLocation, Salvage } from "../messages/recovery/salvage.js";
+import { type Pace, readWhole } from "../../../common/disk.ts";
+import { isDamage, unlessDamaged } from "../../../common/errors.ts";
+import { firstIndex } from "../../../common/search.ts";
+import { JangadaError } from "../../base/errors.ts";
+import { scratch } from "../messages/format/block.ts";
+import { topicRangeOf } from "../messages/format/piece.ts";
+import { parseStoreFileName, type StoreFileKind, storeFileName } from "../messages/format/segment-format.ts";
+import { encodeSidecar } from "../messages/format/sidecar.ts";
+import { HoleList, isLive } from "../messages/memory/holes.ts";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
+import type { TopicTable } from "../messages/memory/topic-table.ts";
+import { checkStoreFile } from "../messages/recovery/file-check.ts";
+import { countMessages } from "../messages/recovery/recovery.ts";
+import { type GroupLocation, Salvage } from "../messages/recovery/salvage.ts";
 import {
   diskBytes,
   type SealedSegment,
   type Segment,
   type SegmentCatalog,
   storeClosed,
-} from "../messages/segments/segment-catalog.js";
-import { TRIMS } from "../messages/segments/suspects.js";
-import type { SegmentWriter } from "../messages/writing/segment-writer.js";
+} from "../messages/segments/segment-catalog.ts";
+import { TRIMS } from "../messages/segments/suspects.ts";
+import type { SegmentWriter } from "../messages/writing/segment-writer.ts";
 import {
   type BlockPage,
   type BlockQuery,
@@ -37,12 +37,12 @@ import {
   type Repairs,
   type Shortfall,
   UNKNOWN_TOPIC,
-} from "../repairs.js";
-import { type CompressionSizes, SegmentCompressor } from "../retention/compressor.js";
-import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
-import type { Reclaimer } from "../retention/reclaimer.js";
-import { holeOf, Refill } from "./refill.js";
-import { isIntactMessageSegment, type SegmentFiles, withSalvage } from "./segment-check.js";
+} from "../repairs.ts";
+import { type CompressionSizes, SegmentCompressor } from "../retention/compressor.ts";
+import { type Copy, removeCopy, writeCopy } from "../retention/copy.ts";
+import type { Reclaimer } from "../retention/reclaimer.ts";
+import { holeOf, Refill } from "./refill.ts";
+import { isIntactMessageSegment, type SegmentFiles, withSalvage } from "./segment-check.ts";
 
 /**
  * The approximate number of segment bytes covered by one response to a peer that requests blocks for a

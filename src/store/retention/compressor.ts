@@ -3,9 +3,9 @@
  * sorts them by topic, and writes them in separately compressed chunks. See piece.ts for the format.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
-import { BLOCK_HEADER_BYTES, decodeBlock, ROW_BYTES, type Scratch } from "../messages/format/block.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.ts";
+import { BLOCK_HEADER_BYTES, decodeBlock, ROW_BYTES, type Scratch } from "../messages/format/block.ts";
 import {
   contentBytesOf,
   DEFLATED_RATIO_MAX,
@@ -21,13 +21,13 @@ import {
   RUNS_LENGTH_BYTES,
   SAMPLE_BYTES,
   TIME_PIECE,
-} from "../messages/format/piece.js";
-import { NO_PUBLISHER } from "../messages/format/publisher-column.js";
-import { RecordTable, TABLE_ROW_BYTES } from "../messages/format/record-table.js";
-import { VARINT_BYTES_MAX, writeVarint } from "../messages/format/varints.js";
-import { readSegmentBytes } from "../messages/reading/block-reader.js";
-import { diskBytes, type SealedSegment, type SegmentHandle } from "../messages/segments/segment-catalog.js";
-import type { Copy } from "./copy.js";
+} from "../messages/format/piece.ts";
+import { NO_PUBLISHER } from "../messages/format/publisher-column.ts";
+import { RecordTable, TABLE_ROW_BYTES } from "../messages/format/record-table.ts";
+import { VARINT_BYTES_MAX, writeVarint } from "../messages/format/varints.ts";
+import { readSegmentBytes } from "../messages/reading/block-reader.ts";
+import { diskBytes, type SealedSegment, type SegmentHandle } from "../messages/segments/segment-catalog.ts";
+import type { Copy } from "./copy.ts";
 
 const KIB = 1024;
 

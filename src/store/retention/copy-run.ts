@@ -3,25 +3,25 @@
  * compression.
  */
 
-import type { Pace } from "../../../common/disk.js";
-import { asError } from "../../../common/errors.js";
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-dead-letters.js";
-import { decodeBlockEntry } from "../messages/format/block.js";
-import type { MessageSegmentHeader } from "../messages/format/segment-format.js";
-import type { SegmentIndex } from "../messages/format/segment-index.js";
-import { openGroup, readSegmentBytes } from "../messages/reading/block-reader.js";
+import type { Pace } from "../../../common/disk.ts";
+import { asError } from "../../../common/errors.ts";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-dead-letters.ts";
+import { decodeBlockEntry } from "../messages/format/block.ts";
+import type { MessageSegmentHeader } from "../messages/format/segment-format.ts";
+import type { SegmentIndex } from "../messages/format/segment-index.ts";
+import { openGroup, readSegmentBytes } from "../messages/reading/block-reader.ts";
 import {
   type SealedSegment,
   SegmentCatalog,
   type SegmentHandle,
   type StorePorts,
-} from "../messages/segments/segment-catalog.js";
-import { SuspectSegments } from "../messages/segments/suspects.js";
-import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.js";
-import { type Copy, writeCopy } from "./copy.js";
-import { visitTopics } from "./segment-usage.js";
+} from "../messages/segments/segment-catalog.ts";
+import { SuspectSegments } from "../messages/segments/suspects.ts";
+import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.ts";
+import { type Copy, writeCopy } from "./copy.ts";
+import { visitTopics } from "./segment-usage.ts";
 
 /** The number of bytes read at a time from a segment that is being copied. */
 const STEP_BYTES = 1024 * 1024;

@@ -1,20 +1,20 @@
 /** Writes the temporary files with which a rewrite or a repair replaces a segment. */
-import { type DiskFile, SYNC_STEP_BYTES, unlessMissing, writeFully } from "../../../common/disk.js";
-import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/format/block.js";
-import type { OpenPiece } from "../messages/format/piece.js";
+import { type DiskFile, SYNC_STEP_BYTES, unlessMissing, writeFully } from "../../../common/disk.ts";
+import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/format/block.ts";
+import type { OpenPiece } from "../messages/format/piece.ts";
 import {
   encodeSegmentHeader,
   type MessageSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../messages/format/segment-format.js";
-import { GrowingIndex } from "../messages/format/segment-index.js";
+} from "../messages/format/segment-format.ts";
+import { GrowingIndex } from "../messages/format/segment-index.ts";
 import {
   type SealedSegment,
   type SegmentCatalog,
   sealedSegment,
-} from "../messages/segments/segment-catalog.js";
-import { indexBlock } from "../messages/segments/segment-walk.js";
-import { writeIndex } from "../messages/writing/index-file.js";
+} from "../messages/segments/segment-catalog.ts";
+import { indexBlock } from "../messages/segments/segment-walk.ts";
+import { writeIndex } from "../messages/writing/index-file.ts";
 
 /** The number of bytes that are buffered before each write. */
 const WRITE_BYTES = 1024 * 1024;

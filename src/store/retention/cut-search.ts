@@ -6,14 +6,14 @@
  * only as much of the oldest part as necessary. That is usually little, because the topics exceed their limit
  * only by what was published since retention last ran.
  */
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { type BlockEntry, diskBytesOf } from "../messages/format/block.js";
-import type { StoredTopicState } from "../messages/memory/topic-table.js";
-import { messagesAbove } from "../messages/reading/block-reader.js";
-import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segments/segment-catalog.js";
-import { diskBytesOfPart, visitTopics } from "./segment-usage.js";
-import type { TrimPlan } from "./trim-plan.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { type BlockEntry, diskBytesOf } from "../messages/format/block.ts";
+import type { StoredTopicState } from "../messages/memory/topic-table.ts";
+import { messagesAbove } from "../messages/reading/block-reader.ts";
+import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segments/segment-catalog.ts";
+import { diskBytesOfPart, visitTopics } from "./segment-usage.ts";
+import type { TrimPlan } from "./trim-plan.ts";
 
 /**
  * The safety margin when guessing how much of a segment to read to find enough messages to evict. To free 20%

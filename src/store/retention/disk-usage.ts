@@ -1,5 +1,5 @@
 /** The result of measuring a segment, which segment-usage.ts computes and saved-usage.ts saves. */
-import type { RetentionAccount, Tier } from "../messages/memory/account.js";
+import type { RetentionAccount, Tier } from "../messages/memory/account.ts";
 
 /**
  * The disk usage of a segment file and its index, in bytes. `total` is their current size.

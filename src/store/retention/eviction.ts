@@ -2,13 +2,13 @@
  * Plans which messages to evict when a set of topics exceeds its shared disk limit. The oldest messages go
  * first, but topics that use a large part of the limit go before the others; see docs/storage/retention.md.
  */
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredTopicState } from "../messages/memory/topic-table.js";
-import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import { CutSearch, findCuts } from "./cut-search.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { NewestBytes } from "./newest-bytes.js";
-import type { TrimPlan } from "./trim-plan.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { StoredTopicState } from "../messages/memory/topic-table.ts";
+import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import { CutSearch, findCuts } from "./cut-search.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { NewestBytes } from "./newest-bytes.ts";
+import type { TrimPlan } from "./trim-plan.ts";
 
 /**
  * Eviction makes these passes until the topics fit. A pass removes the oldest messages of the topics that each

@@ -3,12 +3,12 @@
  * retention but a session, shared subscription or consumer still needs it.
  */
 
-import { type BlockEntry, diskBytesOf } from "../messages/format/block.js";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { HeldTable, Holders, RetentionPolicy } from "../retention-store.js";
-import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
-import { visitTopics } from "./segment-usage.js";
+import { type BlockEntry, diskBytesOf } from "../messages/format/block.ts";
+import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { HeldTable, Holders, RetentionPolicy } from "../retention-store.ts";
+import type { Qos0Scans, ScanRange } from "./qos0-scan.ts";
+import { visitTopics } from "./segment-usage.ts";
 
 /**
  * When subscribers' backlogs take too much disk space, their sizes are tabulated to choose what to drop. The

@@ -1,10 +1,10 @@
 /** Estimates the age and growth of the history, and the size of the backlogs, without reading any message. */
 
-import { TIERS } from "../messages/memory/account.js";
-import { diskBytes, type Segment } from "../messages/segments/segment-catalog.js";
-import type { HistoryStats, HoldAbove } from "../retention-store.js";
-import type { Segments } from "./retention.js";
-import type { Spared } from "./segment-usage.js";
+import { TIERS } from "../messages/memory/account.ts";
+import { diskBytes, type Segment } from "../messages/segments/segment-catalog.ts";
+import type { HistoryStats, HoldAbove } from "../retention-store.ts";
+import type { Segments } from "./retention.ts";
+import type { Spared } from "./segment-usage.ts";
 
 /** See `RetentionStore.history`. `held` has the bytes that are kept only for sessions and consumers. */
 export async function historyStats(

@@ -2,15 +2,15 @@
  * Records which topics take a large part of each segment. Eviction can then tell which topics may be large overall, and
  * how large, without reading every index and without remembering every topic's size in every segment.
  */
-import { diskBytesOf } from "../messages/format/block.js";
-import type { SegmentIndex } from "../messages/format/segment-index.js";
+import { diskBytesOf } from "../messages/format/block.ts";
+import type { SegmentIndex } from "../messages/format/segment-index.ts";
 import {
   diskBytes,
   type LargeTopics,
   type SealedSegment,
   type Segment,
   type SegmentCatalog,
-} from "../messages/segments/segment-catalog.js";
+} from "../messages/segments/segment-catalog.ts";
 
 /**
  * The most that a message is assumed to take on disk beside its payload. Topics that are small even with this

@@ -2,13 +2,13 @@
  * Finds the position at which the newest N bytes on disk of some topics begin. Eviction uses it to find the
  * topics that exceed a size, and to protect a pool's newest messages.
  */
-import { type BlockEntry, diskBytesOf } from "../messages/format/block.js";
-import type { StoredTopicState } from "../messages/memory/topic-table.js";
-import { messagesAbove } from "../messages/reading/block-reader.js";
-import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import { largeTopicBytes, OVERHEAD_BYTES_MAX, topicBytes, topicBytesBound } from "./large-topics.js";
-import { diskBytesOfPart, PRELOAD_TOPICS_MIN } from "./segment-usage.js";
-import type { TrimPlan } from "./trim-plan.js";
+import { type BlockEntry, diskBytesOf } from "../messages/format/block.ts";
+import type { StoredTopicState } from "../messages/memory/topic-table.ts";
+import { messagesAbove } from "../messages/reading/block-reader.ts";
+import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import { largeTopicBytes, OVERHEAD_BYTES_MAX, topicBytes, topicBytesBound } from "./large-topics.ts";
+import { diskBytesOfPart, PRELOAD_TOPICS_MIN } from "./segment-usage.ts";
+import type { TrimPlan } from "./trim-plan.ts";
 
 /**
  * A block is read to get the size of each message only if it exceeds this fraction of the bytes sought.

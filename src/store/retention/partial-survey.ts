@@ -3,13 +3,13 @@
  * topics are ignored, so that the preview stays cheap in a store with many topics.
  */
 
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
-import { type StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import type { Segment } from "../messages/segments/segment-catalog.js";
-import type { RetentionLimits, RetentionSurvey } from "../retention-store.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { RetentionRound, type Segments } from "./retention.js";
-import { SegmentUsage } from "./segment-usage.js";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
+import { type StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import type { Segment } from "../messages/segments/segment-catalog.ts";
+import type { RetentionLimits, RetentionSurvey } from "../retention-store.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { RetentionRound, type Segments } from "./retention.ts";
+import { SegmentUsage } from "./segment-usage.ts";
 
 class PartialUsage extends SegmentUsage {
   override measure(

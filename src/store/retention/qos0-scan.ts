@@ -5,13 +5,13 @@
  * Ordinary retention cannot free that space, because it removes a topic's messages oldest first and stops at
  * the first one still needed. The segment has to be copied without the QoS 0 messages instead.
  */
-import type { Scheduler } from "../../../common/scheduler.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
-import { decodeBlock, decodeBlockEntry } from "../messages/format/block.js";
-import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, peekPieceRecord } from "../messages/format/piece.js";
-import { uncompressedSizeOf } from "../messages/memory/topic-table.js";
-import type { Segment, SegmentHandle } from "../messages/segments/segment-catalog.js";
-import { liveGroups } from "./copy-run.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.ts";
+import { decodeBlock, decodeBlockEntry } from "../messages/format/block.ts";
+import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, peekPieceRecord } from "../messages/format/piece.ts";
+import { uncompressedSizeOf } from "../messages/memory/topic-table.ts";
+import type { Segment, SegmentHandle } from "../messages/segments/segment-catalog.ts";
+import { liveGroups } from "./copy-run.ts";
 
 /**
  * The approximate number of segment bytes that are searched for QoS 0 messages each time that retention runs.

@@ -3,13 +3,13 @@
  * compacts segments. It records what has been removed in the `.trims` file.
  */
 
-import { writeAtomically } from "../../../common/disk.js";
-import type { Erasure, ErasureStep } from "../erasable-store.js";
-import { diskError, storeFileName } from "../messages/format/segment-format.js";
-import { encodeTrims, type Trims, withDropped } from "../messages/format/trims.js";
-import { isLive, withoutCovered } from "../messages/memory/holes.js";
-import type { TrimsFile } from "../messages/recovery/recovery.js";
-import type { Hole } from "../repairs.js";
+import { writeAtomically } from "../../../common/disk.ts";
+import type { Erasure, ErasureStep } from "../erasable-store.ts";
+import { diskError, storeFileName } from "../messages/format/segment-format.ts";
+import { encodeTrims, type Trims, withDropped } from "../messages/format/trims.ts";
+import { isLive, withoutCovered } from "../messages/memory/holes.ts";
+import type { TrimsFile } from "../messages/recovery/recovery.ts";
+import type { Hole } from "../repairs.ts";
 import type {
   HeldBytes,
   HistoryStats,
@@ -20,15 +20,15 @@ import type {
   RetentionSurvey,
   RewriteOutcome,
   RewritePolicy,
-} from "../retention-store.js";
-import type { Qos0Removal } from "./held-cuts.js";
-import { backlogBytes, historyStats } from "./history-stats.js";
-import { surveyTopics } from "./partial-survey.js";
-import { Qos0Scans } from "./qos0-scan.js";
-import { RetentionRound } from "./retention.js";
-import { type RewriteParts, RewriteRound } from "./rewrite.js";
-import type { Spared } from "./segment-usage.js";
-import type { TopicTrim } from "./trim-plan.js";
+} from "../retention-store.ts";
+import type { Qos0Removal } from "./held-cuts.ts";
+import { backlogBytes, historyStats } from "./history-stats.ts";
+import { surveyTopics } from "./partial-survey.ts";
+import { Qos0Scans } from "./qos0-scan.ts";
+import { RetentionRound } from "./retention.ts";
+import { type RewriteParts, RewriteRound } from "./rewrite.ts";
+import type { Spared } from "./segment-usage.ts";
+import type { TopicTrim } from "./trim-plan.ts";
 
 export const NO_HELD_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
 const NO_HISTORY: HistoryStats = {

@@ -4,8 +4,8 @@
  * shared subscriptions still need. Writing messages to disk must be paused during each step.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import type { RetentionRule } from "../../state-machine/command.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import type { RetentionRule } from "../../state-machine/command.ts";
 import {
   accountOf,
   isBudgeted,
@@ -14,9 +14,9 @@ import {
   TIERS,
   type Tier,
   tierOf,
-} from "../messages/memory/account.js";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
+} from "../messages/memory/account.ts";
+import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
 import type {
   Capacities,
   EarlyRemoval,
@@ -24,14 +24,14 @@ import type {
   RetentionOutcome,
   RetentionPolicy,
   RetentionRuleStats,
-} from "../retention-store.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { type EvictionPool, evict } from "./eviction.js";
-import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.js";
-import type { Qos0Scans } from "./qos0-scan.js";
-import { isWasteful } from "./rewrite-choice.js";
-import { bytesByAccount, liveBytes, type SegmentUsage } from "./segment-usage.js";
-import { TrimPlan, type TrimPredicate } from "./trim-plan.js";
+} from "../retention-store.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { type EvictionPool, evict } from "./eviction.ts";
+import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.ts";
+import type { Qos0Scans } from "./qos0-scan.ts";
+import { isWasteful } from "./rewrite-choice.ts";
+import { bytesByAccount, liveBytes, type SegmentUsage } from "./segment-usage.ts";
+import { TrimPlan, type TrimPredicate } from "./trim-plan.ts";
 
 export interface Segments {
   readonly catalog: SegmentCatalog;

@@ -1,9 +1,9 @@
 /**
  * Chooses which segment files to compact or compress, and which adjacent ones to merge into a single file.
  */
-import type { SealedSegment } from "../messages/segments/segment-catalog.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { liveBytes } from "./segment-usage.js";
+import type { SealedSegment } from "../messages/segments/segment-catalog.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { liveBytes } from "./segment-usage.ts";
 
 /**
  * A segment is compacted once removed messages make up this fraction of it: a half normally, and an eighth if

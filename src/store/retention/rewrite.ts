@@ -6,31 +6,31 @@
  * rebuilds the new file's index and deletes the other old segments.
  */
 
-import type { Pace } from "../../../common/disk.js";
-import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
-import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import type { Erasure, ErasureStep } from "../erasable-store.js";
-import { qos0Hole } from "../messages/memory/holes.js";
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
+import type { Pace } from "../../../common/disk.ts";
+import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.ts";
+import { DEAD_PREFIX } from "../../base/topic-names/topic-name.ts";
+import type { Erasure, ErasureStep } from "../erasable-store.ts";
+import { qos0Hole } from "../messages/memory/holes.ts";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
 import {
   diskBytes,
   type SealedSegment,
   type Segment,
   storeClosed,
-} from "../messages/segments/segment-catalog.js";
-import { TopicBitmap } from "../messages/segments/topic-bitmap.js";
-import type { SegmentWriter } from "../messages/writing/segment-writer.js";
-import type { Hole } from "../repairs.js";
-import type { RewriteOutcome, RewritePolicy } from "../retention-store.js";
-import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
-import { removeCopy } from "./copy.js";
-import type { Copied, CopyJob } from "./copy-run.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import type { Qos0Removal } from "./held-cuts.js";
-import { findLargeTopics } from "./large-topics.js";
-import type { Segments } from "./retention.js";
-import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
-import { liveBytes } from "./segment-usage.js";
+} from "../messages/segments/segment-catalog.ts";
+import { TopicBitmap } from "../messages/segments/topic-bitmap.ts";
+import type { SegmentWriter } from "../messages/writing/segment-writer.ts";
+import type { Hole } from "../repairs.ts";
+import type { RewriteOutcome, RewritePolicy } from "../retention-store.ts";
+import { type CompressionSizes, isWorthCompressing } from "./compressor.ts";
+import { removeCopy } from "./copy.ts";
+import type { Copied, CopyJob } from "./copy-run.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import type { Qos0Removal } from "./held-cuts.ts";
+import { findLargeTopics } from "./large-topics.ts";
+import type { Segments } from "./retention.ts";
+import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.ts";
+import { liveBytes } from "./segment-usage.ts";
 
 /**
  * The segment that is being written must be closed before it can be compacted. It is closed early only if

@@ -2,10 +2,10 @@
  * Carries the measured disk usage of segments across a restart. A measurement depends on the floor and the account of
  * each topic in the segment, so those are saved with it, and it is discarded if one of them has changed since.
  */
-import { type RetentionAccount, tierOf } from "../messages/memory/account.js";
-import type { TopicTable } from "../messages/memory/topic-table.js";
-import { diskBytes, type SealedSegment, type SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
+import { type RetentionAccount, tierOf } from "../messages/memory/account.ts";
+import type { TopicTable } from "../messages/memory/topic-table.ts";
+import { diskBytes, type SealedSegment, type SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
 
 /** A segment's usage, with each account given by name. */
 export interface SavedUsage extends Omit<SegmentDiskUsage, "total" | "accounts"> {

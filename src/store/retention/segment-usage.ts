@@ -3,11 +3,11 @@
  * topic deletion has removed. A result is cached until a topic in the segment changes.
  */
 
-import type { Scheduler } from "../../../common/scheduler.js";
-import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/format/block.js";
-import { SEGMENT_HEADER_BYTES } from "../messages/format/segment-format.js";
-import type { SegmentIndex } from "../messages/format/segment-index.js";
-import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/format/sidecar.js";
+import type { Scheduler } from "../../../common/scheduler.ts";
+import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/format/block.ts";
+import { SEGMENT_HEADER_BYTES } from "../messages/format/segment-format.ts";
+import type { SegmentIndex } from "../messages/format/segment-index.ts";
+import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/format/sidecar.ts";
 import {
   isBudgeted,
   ORDINARY,
@@ -15,21 +15,21 @@ import {
   TIERS,
   type Tier,
   tierOf,
-} from "../messages/memory/account.js";
-import { PAYLOAD_BYTES } from "../messages/memory/message-page.js";
-import type { RecentMessages } from "../messages/memory/recent-messages.js";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import { partAbove } from "../messages/reading/block-reader.js";
+} from "../messages/memory/account.ts";
+import { PAYLOAD_BYTES } from "../messages/memory/message-page.ts";
+import type { RecentMessages } from "../messages/memory/recent-messages.ts";
+import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import { partAbove } from "../messages/reading/block-reader.ts";
 import {
   diskBytes,
   type SealedSegment,
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
-} from "../messages/segments/segment-catalog.js";
-import type { HeldBytes } from "../retention-store.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { type SavedUsages, validUsages } from "./saved-usage.js";
+} from "../messages/segments/segment-catalog.ts";
+import type { HeldBytes } from "../retention-store.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { type SavedUsages, validUsages } from "./saved-usage.ts";
 
 /**
  * When at least this many topics are looked up in a segment, its whole index is loaded at once instead of

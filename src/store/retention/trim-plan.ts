@@ -3,18 +3,18 @@
  * message store applies it.
  */
 
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { BlockEntry } from "../messages/format/block.js";
-import { type StoredTopicState, uncompressedSizeOf } from "../messages/memory/topic-table.js";
-import { messagesAbove, partAbove } from "../messages/reading/block-reader.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { BlockEntry } from "../messages/format/block.ts";
+import { type StoredTopicState, uncompressedSizeOf } from "../messages/memory/topic-table.ts";
+import { messagesAbove, partAbove } from "../messages/reading/block-reader.ts";
 import {
   diskBytes,
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
-} from "../messages/segments/segment-catalog.js";
-import type { SegmentDiskUsage } from "./disk-usage.js";
-import { PRELOAD_TOPICS_MIN, type SegmentUsage } from "./segment-usage.js";
+} from "../messages/segments/segment-catalog.ts";
+import type { SegmentDiskUsage } from "./disk-usage.ts";
+import { PRELOAD_TOPICS_MIN, type SegmentUsage } from "./segment-usage.ts";
 
 /** What retention plans to remove from one topic: its oldest messages, up to the position `floor`. */
 export interface TopicTrim {

@@ -7,12 +7,12 @@
  * to no user, because a route checks the permission for the whole topic before it queries.
  */
 import { LRUCache } from "lru-cache";
-import { firstIndex } from "../../../common/search.js";
-import type { SeriesTimeRange, Tally } from "./readings.js";
-import type { PositionRange, ScannedPage } from "./scan.js";
-import type { Expiry, LineContext, SourceReader } from "./source.js";
-import type { TimeSpan } from "./summary-format.js";
-import type { RunStatistics, StepsOptions } from "./sums.js";
+import { firstIndex } from "../../../common/search.ts";
+import type { SeriesTimeRange, Tally } from "./readings.ts";
+import type { PositionRange, ScannedPage } from "./scan.ts";
+import type { Expiry, LineContext, SourceReader } from "./source.ts";
+import type { TimeSpan } from "./summary-format.ts";
+import type { RunStatistics, StepsOptions } from "./sums.ts";
 
 /** A page of messages that an earlier query has read. */
 export interface CachedPage extends PositionRange, TimeSpan, Expiry {

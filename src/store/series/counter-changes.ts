@@ -3,8 +3,8 @@
  * from its summary. Summary files store them, so changing their meaning requires a new `SUMMARY_VERSION`.
  * The functions are pure.
  */
-import { type CounterOptions, isSmall } from "./counter-rules.js";
-import { isLongSilence } from "./counter-timing.js";
+import { type CounterOptions, isSmall } from "./counter-rules.ts";
+import { isLongSilence } from "./counter-timing.ts";
 
 export interface ChangeStatistics {
   /** The last non-zero change, or 0 if there is none. It is NaN if any may be a reset or a false value. */

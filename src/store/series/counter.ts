@@ -5,7 +5,7 @@
  * A repeated value changes nothing, so a false zero may last all night. Nothing here depends on the step of
  * the time series, so neither does its total.
  */
-import { areAllPlain, type ChangeStatistics } from "./counter-changes.js";
+import { areAllPlain, type ChangeStatistics } from "./counter-changes.ts";
 import {
   type Change,
   type CounterOptions,
@@ -14,8 +14,8 @@ import {
   judge,
   LOOK_AHEAD,
   type Situation,
-} from "./counter-rules.js";
-import { type AddIncrease, CounterTiming, type Interval, justBefore } from "./counter-timing.js";
+} from "./counter-rules.ts";
+import { type AddIncrease, CounterTiming, type Interval, justBefore } from "./counter-timing.ts";
 
 /** The maximum length of each list of resets, glitches and jumps. */
 export const EVENTS_MAX = 20;

@@ -1,6 +1,6 @@
 /** Formats a time series as rows of text, for the HTTP route and the command line. The functions are pure. */
-import type { LocalTime } from "./local-time.js";
-import type { AggregatedPoint, SeriesKind } from "./points.js";
+import type { LocalTime } from "./local-time.ts";
+import type { AggregatedPoint, SeriesKind } from "./points.ts";
 
 export type SeriesColumn = Exclude<keyof AggregatedPoint, "time">;
 

@@ -2,10 +2,10 @@
  * Divides time into the steps (buckets) of a time series, aligned to the Unix epoch in UTC or to the calendar
  * of a time zone. This module does no I/O.
  */
-import { lowerBound } from "../../../common/search.js";
-import { DAY_MS, formatDurationMs } from "../../../common/units.js";
-import { JangadaError } from "../../base/errors.js";
-import type { LocalTime } from "./local-time.js";
+import { lowerBound } from "../../../common/search.ts";
+import { DAY_MS, formatDurationMs } from "../../../common/units.ts";
+import { JangadaError } from "../../base/errors.ts";
+import type { LocalTime } from "./local-time.ts";
 
 /** The maximum number of points in a time series, which is enough for a week at one point per minute. */
 export const POINTS_MAX = 11_000;

@@ -2,8 +2,8 @@
  * Computes how long each value of a state lasted, from its readings in time order. A value lasts until the next
  * reading, including one that says that there is no value. This module does no I/O.
  */
-import { isGap, type RunStatistics, SCALE, type SeriesReading, type Steps, type Sums } from "./sums.js";
-import type { OrderedConsumer } from "./time-order.js";
+import { isGap, type RunStatistics, SCALE, type SeriesReading, type Steps, type Sums } from "./sums.ts";
+import type { OrderedConsumer } from "./time-order.ts";
 
 /**
  * The time without a reading above which a held value gets a warning. It is the length of the longest calendar

@@ -5,10 +5,10 @@
  * A device sends the same keys in the same order each time, and only its numbers and strings change. So
  * `FieldScanner` reads one payload, and the next ones are merely compared with that one's layout.
  */
-import { FieldValue } from "../../base/fields/field-value.js";
-import { FieldScanner } from "../../base/fields/scanner.js";
-import type { FieldPath } from "../../base/fields/syntax.js";
-import { afterKey, afterString, BACKSLASH, NOWHERE, QUOTE } from "../../base/fields/tokens.js";
+import { FieldValue } from "../../base/fields/field-value.ts";
+import { FieldScanner } from "../../base/fields/scanner.ts";
+import type { FieldPath } from "../../base/fields/syntax.ts";
+import { afterKey, afterString, BACKSLASH, NOWHERE, QUOTE } from "../../base/fields/tokens.ts";
 
 /** The values of the requested fields, in the order of their paths. */
 export type FieldValues = readonly (FieldValue | undefined)[];

@@ -5,21 +5,21 @@
  * one time bucket. All other messages are read, unless the cache has their statistics from an earlier query.
  * Counters and states then take the pages in time order.
  */
-import { firstIndex } from "../../../common/search.js";
-import type { CachedLine, CachedPage, CachingContext } from "./cache.js";
-import { CONTEXT_CHANGES, CONTEXT_READINGS_MAX, Counter, type CounterFindings } from "./counter.js";
-import type { CounterOptions } from "./counter-rules.js";
-import { POINTS_MAX } from "./grid.js";
-import { HeldValues, type Silence } from "./held-values.js";
-import { type NeighbourLimits, Neighbours } from "./neighbours.js";
-import { type AggregatedPoint, pointsOf, type SeriesKind, type Shape } from "./points.js";
-import { addTally, type Tally } from "./readings.js";
-import { type PositionRange, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
-import { type LineContext, type LineSource, pause, SourceReader } from "./source.js";
-import { mergePages } from "./summary-merge.js";
-import { type SummarizedPage, summarizedPages } from "./summary-query.js";
-import { isGap, type RunStatistics, type SeriesReading, Steps, type StepsOptions } from "./sums.js";
-import { type OrderLimits, TimeOrder } from "./time-order.js";
+import { firstIndex } from "../../../common/search.ts";
+import type { CachedLine, CachedPage, CachingContext } from "./cache.ts";
+import { CONTEXT_CHANGES, CONTEXT_READINGS_MAX, Counter, type CounterFindings } from "./counter.ts";
+import type { CounterOptions } from "./counter-rules.ts";
+import { POINTS_MAX } from "./grid.ts";
+import { HeldValues, type Silence } from "./held-values.ts";
+import { type NeighbourLimits, Neighbours } from "./neighbours.ts";
+import { type AggregatedPoint, pointsOf, type SeriesKind, type Shape } from "./points.ts";
+import { addTally, type Tally } from "./readings.ts";
+import { type PositionRange, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.ts";
+import { type LineContext, type LineSource, pause, SourceReader } from "./source.ts";
+import { mergePages } from "./summary-merge.ts";
+import { type SummarizedPage, summarizedPages } from "./summary-query.ts";
+import { isGap, type RunStatistics, type SeriesReading, Steps, type StepsOptions } from "./sums.ts";
+import { type OrderLimits, TimeOrder } from "./time-order.ts";
 
 export interface LinePlan extends ReadingQuery, StepsOptions, CounterOptions, Omit<Shape, "endMs"> {
   /**

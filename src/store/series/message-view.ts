@@ -2,8 +2,8 @@
  * Points to the parts of a stored message that a time series needs. One view is reused for millions of
  * messages, because making an object and two arrays for each would cost more than reading them.
  */
-import type { StoredMessage } from "../../state-machine/message.js";
-import { NO_PROPERTIES } from "../../state-machine/message-properties.js";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { NO_PROPERTIES } from "../../state-machine/message-properties.ts";
 
 export class MessageView {
   position = 0;

@@ -2,8 +2,8 @@
  * Collects the readings that are nearest to the period of a time series query, on one side of it. A state
  * continues from the reading before the period, and a counter needs several to recognize a glitch.
  */
-import { firstIndex } from "../../../common/search.js";
-import { byTime, isGap, type SeriesReading } from "./sums.js";
+import { firstIndex } from "../../../common/search.ts";
+import { byTime, isGap, type SeriesReading } from "./sums.ts";
 
 /**
  * Limits how many readings are collected from just outside a query's period. Collecting stops after

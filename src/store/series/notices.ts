@@ -1,14 +1,14 @@
 /** Builds the hints and warnings that explain the result of a time series. The functions are pure. */
-import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.js";
-import { formatSpan } from "../../../common/format.js";
-import { isNoValue } from "../../../common/no-value.js";
-import { formatExactBytes } from "../../../common/units.js";
-import { textAt } from "../../base/fields/scanner.js";
-import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.js";
-import type { CounterEvent, CounterEvents, CounterFindings } from "./counter.js";
-import type { CounterOptions, Meter } from "./counter-rules.js";
-import type { Silence } from "./held-values.js";
-import type { LocalTime } from "./local-time.js";
+import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.ts";
+import { formatSpan } from "../../../common/format.ts";
+import { isNoValue } from "../../../common/no-value.ts";
+import { formatExactBytes } from "../../../common/units.ts";
+import { textAt } from "../../base/fields/scanner.ts";
+import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.ts";
+import type { CounterEvent, CounterEvents, CounterFindings } from "./counter.ts";
+import type { CounterOptions, Meter } from "./counter-rules.ts";
+import type { Silence } from "./held-values.ts";
+import type { LocalTime } from "./local-time.ts";
 
 const HINTED_FIELDS_MAX = 10;
 const SHOWN_LENGTH_MAX = 40;

@@ -2,13 +2,13 @@
  * Extracts the readings from pages of a topic's messages. For a long time series this runs as a maintenance
  * task, over millions of messages, so the usual message costs no string and no copy.
  */
-import { fromUnixTime } from "../../../common/device-time.js";
-import { convertUnit } from "../../../common/measures.js";
-import { meets } from "../../base/fields/field-value.js";
-import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { type FieldValues, LayoutScanner } from "./layout-scanner.js";
-import { MessageView } from "./message-view.js";
+import { fromUnixTime } from "../../../common/device-time.ts";
+import { convertUnit } from "../../../common/measures.ts";
+import { meets } from "../../base/fields/field-value.ts";
+import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { type FieldValues, LayoutScanner } from "./layout-scanner.ts";
+import { MessageView } from "./message-view.ts";
 import {
   type Cause,
   isNoValuePayload,
@@ -16,10 +16,10 @@ import {
   type RepeatedTime,
   saysNoValue,
   writtenTimeOf,
-} from "./readings.js";
-import { numbersOf, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
-import { byTime } from "./sums.js";
-import { latestUnits, type SeenUnit, unitOfField } from "./units.js";
+} from "./readings.ts";
+import { numbersOf, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.ts";
+import { byTime } from "./sums.ts";
+import { latestUnits, type SeenUnit, unitOfField } from "./units.ts";
 
 /**
  * The number of bytes processed between checks of whether to yield. Reading the scheduler's clock takes as

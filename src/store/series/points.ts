@@ -2,8 +2,8 @@
  * Converts the aggregates of each time bucket, such as count and sum, into the points that a time series
  * query returns. The functions are pure.
  */
-import type { Grid } from "./grid.js";
-import { SCALE, type SeriesReading, type Sums } from "./sums.js";
+import type { Grid } from "./grid.ts";
+import { SCALE, type SeriesReading, type Sums } from "./sums.ts";
 
 export const KINDS = ["reading", "counter", "state"] as const;
 export type SeriesKind = (typeof KINDS)[number];

@@ -1,15 +1,15 @@
 /** Describes which readings (timestamped numbers) a query takes from messages, and which it leaves out. */
-import { isNoValue } from "../../../common/no-value.js";
-import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
-import type { FieldValue } from "../../base/fields/field-value.js";
-import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.js";
-import type { FieldCondition, FieldPath } from "../../base/fields/syntax.js";
-import { OPEN_OBJECT } from "../../base/fields/tokens.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { timePropertyIn, wholeTimePropertyIn } from "../../state-machine/message-properties.js";
-import type { Dates } from "../../state-machine/stream/calendar.js";
-import type { LocalTime } from "./local-time.js";
-import { latestUnits, type SeenUnit } from "./units.js";
+import { isNoValue } from "../../../common/no-value.ts";
+import type { Scheduler, WorkOwner } from "../../../common/scheduler.ts";
+import type { FieldValue } from "../../base/fields/field-value.ts";
+import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.ts";
+import type { FieldCondition, FieldPath } from "../../base/fields/syntax.ts";
+import { OPEN_OBJECT } from "../../base/fields/tokens.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { timePropertyIn, wholeTimePropertyIn } from "../../state-machine/message-properties.ts";
+import type { Dates } from "../../state-machine/stream/calendar.ts";
+import type { LocalTime } from "./local-time.ts";
+import { latestUnits, type SeenUnit } from "./units.ts";
 
 /** The query options that determine which value and time are extracted from a message. */
 export interface ReadingSelection {

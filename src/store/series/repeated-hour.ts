@@ -8,9 +8,9 @@
  * `import csv` has its own rule (cli/import/csv/repeated-hours.ts). It has the whole file, which may be sorted in
  * either direction, and it can refuse a row. Here the messages arrive page by page, and each must get a time.
  */
-import { addTo, type RepeatedTime, type SeriesTimeRange } from "./readings.js";
-import { numbersOf, type PositionRange, readingsIn, type ScannedPage } from "./scan.js";
-import { byTime, isGap } from "./sums.js";
+import { addTo, type RepeatedTime, type SeriesTimeRange } from "./readings.ts";
+import { numbersOf, type PositionRange, readingsIn, type ScannedPage } from "./scan.ts";
+import { byTime, isGap } from "./sums.ts";
 
 /** The clock error that is tolerated when a timestamp is compared with another, or with its storage time. */
 const TOLERANCE_MS = 60_000;

@@ -1,7 +1,7 @@
 /** The readings of a page of a topic's messages, in a form that is cheap to copy between threads. */
-import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import type { PageReadings, ReadingSelection, SeriesTimeRange } from "./readings.js";
-import type { SeriesReading } from "./sums.js";
+import type { CalendarView } from "../../state-machine/stream/calendar.ts";
+import type { PageReadings, ReadingSelection, SeriesTimeRange } from "./readings.ts";
+import type { SeriesReading } from "./sums.ts";
 
 /** The stream positions above `after` and up to `through`. */
 export interface PositionRange {

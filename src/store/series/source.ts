@@ -1,12 +1,12 @@
 /** Gives a time series query the readings and the stored summaries of one topic. */
-import { firstIndex } from "../../../common/search.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import { scanPage } from "./page-collector.js";
-import type { ReadingContext, ReadingSelection } from "./readings.js";
-import { type ListedPage, RepeatedHours } from "./repeated-hour.js";
-import type { PositionRange, ReadingQuery, ScannedPage, ScanPlan, ScanResult } from "./scan.js";
-import type { SummaryFile } from "./summary-format.js";
+import { firstIndex } from "../../../common/search.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import type { CalendarView } from "../../state-machine/stream/calendar.ts";
+import { scanPage } from "./page-collector.ts";
+import type { ReadingContext, ReadingSelection } from "./readings.ts";
+import { type ListedPage, RepeatedHours } from "./repeated-hour.ts";
+import type { PositionRange, ReadingQuery, ScannedPage, ScanPlan, ScanResult } from "./scan.ts";
+import type { SummaryFile } from "./summary-format.ts";
 
 /** What a query can use in place of one topic's messages. */
 export interface TopicIndex {

@@ -11,11 +11,11 @@
  * summaries therefore neither go stale nor outlive the erasure of their topic.
  */
 import { crc32 } from "node:zlib";
-import type { FieldPath } from "../../base/fields/syntax.js";
-import type { ReadingSelection } from "./readings.js";
-import type { PositionRange } from "./scan.js";
-import { type Columns, cell, TableReader, TableWriter } from "./summary-tables.js";
-import { gapRun, type RunStatistics, SCALE, type SeriesReading } from "./sums.js";
+import type { FieldPath } from "../../base/fields/syntax.ts";
+import type { ReadingSelection } from "./readings.ts";
+import type { PositionRange } from "./scan.ts";
+import { type Columns, cell, TableReader, TableWriter } from "./summary-tables.ts";
+import { gapRun, type RunStatistics, SCALE, type SeriesReading } from "./sums.ts";
 
 /**
  * The version of the format, which is part of each checksum, so that files of other versions are rebuilt.

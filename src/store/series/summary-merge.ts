@@ -2,12 +2,12 @@
  * Merges the summaries of consecutive pages in one time bucket. A query of many years then keeps a few
  * thousand statistics in memory, instead of those of every page. This module does no I/O.
  */
-import { areAllPlain, changesOf, concatChanges } from "./counter-changes.js";
-import type { CounterOptions } from "./counter-rules.js";
-import type { Shape } from "./points.js";
-import { addTally } from "./readings.js";
-import type { SummarizedPage } from "./summary-query.js";
-import { gapRun, type RunStatistics, SCALE } from "./sums.js";
+import { areAllPlain, changesOf, concatChanges } from "./counter-changes.ts";
+import type { CounterOptions } from "./counter-rules.ts";
+import type { Shape } from "./points.ts";
+import { addTally } from "./readings.ts";
+import type { SummarizedPage } from "./summary-query.ts";
+import { gapRun, type RunStatistics, SCALE } from "./sums.ts";
 
 /**
  * The number of readings at which merging page summaries stops. It is limited because all messages of a

@@ -2,12 +2,12 @@
  * Reads a topic's summary files for a time series query, and applies the query's field, conditions and time
  * zone to the statistics of each page of messages.
  */
-import { firstIndex } from "../../../common/search.js";
-import { DAY_MS } from "../../../common/units.js";
-import { type FieldCondition, isSamePath } from "../../base/fields/syntax.js";
-import type { ReadingSelection, Tally } from "./readings.js";
-import { overlap, type PositionRange } from "./scan.js";
-import type { LineContext, SourceReader } from "./source.js";
+import { firstIndex } from "../../../common/search.ts";
+import { DAY_MS } from "../../../common/units.ts";
+import { type FieldCondition, isSamePath } from "../../base/fields/syntax.ts";
+import type { ReadingSelection, Tally } from "./readings.ts";
+import { overlap, type PositionRange } from "./scan.ts";
+import type { LineContext, SourceReader } from "./source.ts";
 import {
   type OuterGaps,
   PartReader,
@@ -15,8 +15,8 @@ import {
   type TimeSource,
   type TimeSpan,
   tableName,
-} from "./summary-format.js";
-import type { RunStatistics } from "./sums.js";
+} from "./summary-format.ts";
+import type { RunStatistics } from "./sums.ts";
 
 /** A page of messages whose times are known from its summary. */
 export interface SummarizedPage extends PositionRange, TimeSpan, OuterGaps {

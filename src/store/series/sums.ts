@@ -2,11 +2,11 @@
  * Computes aggregates, such as the count, minimum and sum, for each time bucket (step) of a time series.
  * Partial aggregates can be merged, so those of older messages can be stored. This module does no I/O.
  */
-import { firstIndex } from "../../../common/search.js";
-import { type ChangeStatistics, changesOf, NO_CHANGES } from "./counter-changes.js";
-import type { Increase } from "./counter-timing.js";
-import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.js";
-import type { LocalTime } from "./local-time.js";
+import { firstIndex } from "../../../common/search.ts";
+import { type ChangeStatistics, changesOf, NO_CHANGES } from "./counter-changes.ts";
+import type { Increase } from "./counter-timing.ts";
+import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.ts";
+import type { LocalTime } from "./local-time.ts";
 
 export interface SeriesReading {
   readonly timeMs: number;

@@ -5,12 +5,12 @@
  * Devices can send their own timestamps, so pages may overlap in time. Those pages are read again and their
  * readings merged. For the other pages, the statistics are usually enough.
  */
-import { firstIndex } from "../../../common/search.js";
-import { invalid } from "../../base/errors.js";
-import type { ReadingContext } from "./readings.js";
-import { type PositionRange, readingsIn } from "./scan.js";
-import { pause, type SourceReader } from "./source.js";
-import { byTime, type RunStatistics, type SeriesReading } from "./sums.js";
+import { firstIndex } from "../../../common/search.ts";
+import { invalid } from "../../base/errors.ts";
+import type { ReadingContext } from "./readings.ts";
+import { type PositionRange, readingsIn } from "./scan.ts";
+import { pause, type SourceReader } from "./source.ts";
+import { byTime, type RunStatistics, type SeriesReading } from "./sums.ts";
 
 export interface OrderedConsumer {
   add(reading: SeriesReading): void;

@@ -3,8 +3,8 @@
  * and a remedy.
  */
 import Module from "node:module";
-import { asError } from "../../../common/errors.js";
-import { FatalError } from "../../base/errors.js";
+import { asError } from "../../../common/errors.ts";
+import { FatalError } from "../../base/errors.ts";
 
 /** The glibc version that LMDB's Linux binaries require. A test checks it against the binaries. */
 export const GLIBC_MIN = "2.34";

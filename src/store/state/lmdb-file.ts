@@ -14,8 +14,8 @@
 
 import { readSync } from "node:fs";
 import { access, constants, open } from "node:fs/promises";
-import { FatalError } from "../../base/errors.js";
-import { storeCorrupt } from "../messages/format/segment-format.js";
+import { FatalError } from "../../base/errors.ts";
+import { storeCorrupt } from "../messages/format/segment-format.ts";
 
 /** LMDB stores the numbers of pages and transactions as `size_t`, so its layout depends on the system. */
 const WORD_BYTES = process.arch === "arm" ? 4 : 8;

@@ -32,13 +32,13 @@
 import { access, mkdir, open as openFile, rename, rm } from "node:fs/promises";
 import { crc32 } from "node:zlib";
 import { open, type RangeOptions, type RootDatabase, type Transaction } from "lmdb";
-import { asError } from "../../../common/errors.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { assertInvariant, FatalError, JangadaError } from "../../base/errors.js";
-import { isFull } from "../file-system.js";
-import { storeCorrupt } from "../messages/format/segment-format.js";
-import { checkLmdbFile } from "./lmdb-file.js";
+import { asError } from "../../../common/errors.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { assertInvariant, FatalError, JangadaError } from "../../base/errors.ts";
+import { isFull } from "../file-system.ts";
+import { storeCorrupt } from "../messages/format/segment-format.ts";
+import { checkLmdbFile } from "./lmdb-file.ts";
 import {
   assertStateKey,
   firstChunk,
@@ -46,8 +46,8 @@ import {
   type StateStoreChange,
   type StateView,
   type StoredEntry,
-} from "./state-store.js";
-import { StateSum } from "./state-sum.js";
+} from "./state-store.ts";
+import { StateSum } from "./state-sum.ts";
 
 interface Entry {
   readonly key: string;

@@ -2,7 +2,7 @@
  * The interface of the key-value store for the state machine's records, which are committed in one
  * transaction with the applied index. lmdb-state-store.ts implements it.
  */
-import { assertInvariant } from "../../base/errors.js";
+import { assertInvariant } from "../../base/errors.ts";
 
 /** A change to one key of the state store. A `null` value deletes the key. Keys are at most 511 bytes. */
 export interface StateStoreChange {

@@ -1,15 +1,15 @@
 /** The maintenance task that cuts a topic's messages into pages, and computes the statistics of each. */
 
-import { parseDeviceTime } from "../../../common/device-time.js";
-import { flattenJsonFields, parseNumericValue } from "../../../common/fields.js";
-import { isNoValue } from "../../../common/no-value.js";
-import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.js";
-import { type FieldPath, parseFieldPath } from "../../base/fields/syntax.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { type BlockList, listedMessages } from "../messages/reading/series-scan.js";
-import type { StorePorts } from "../messages/segments/segment-catalog.js";
-import { jsonOf } from "../series/notices.js";
-import { isNoValuePayload, ownTimeOf, saysNoValue } from "../series/readings.js";
+import { parseDeviceTime } from "../../../common/device-time.ts";
+import { flattenJsonFields, parseNumericValue } from "../../../common/fields.ts";
+import { isNoValue } from "../../../common/no-value.ts";
+import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.ts";
+import { type FieldPath, parseFieldPath } from "../../base/fields/syntax.ts";
+import type { StoredMessage } from "../../state-machine/message.ts";
+import { type BlockList, listedMessages } from "../messages/reading/series-scan.ts";
+import type { StorePorts } from "../messages/segments/segment-catalog.ts";
+import { jsonOf } from "../series/notices.ts";
+import { isNoValuePayload, ownTimeOf, saysNoValue } from "../series/readings.ts";
 import {
   type FieldSummary,
   joinSpans,
@@ -20,10 +20,10 @@ import {
   type TimeSource,
   type TimeSpan,
   tableName,
-} from "../series/summary-format.js";
-import { byTime, runsOf, type SeriesReading } from "../series/sums.js";
-import { unitOfField } from "../series/units.js";
-import { pageLength } from "./page-length.js";
+} from "../series/summary-format.ts";
+import { byTime, runsOf, type SeriesReading } from "../series/sums.ts";
+import { unitOfField } from "../series/units.ts";
+import { pageLength } from "./page-length.ts";
 
 export interface SummaryJob {
   /** The messages to summarize, which form one range of positions. */

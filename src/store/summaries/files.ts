@@ -2,7 +2,7 @@
  * Keeps the summary files in the directory of the messages. They are not synced, because a file that fails
  * its checksum is simply rebuilt. Snapshots and backups leave them out.
  */
-import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
+import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.ts";
 import {
   joinSpans,
   parseSummaryFileName,
@@ -10,8 +10,8 @@ import {
   type SummaryPart,
   splitSummaryFile,
   summaryFileName,
-} from "../series/summary-format.js";
-import type { BuiltPart } from "./build.js";
+} from "../series/summary-format.ts";
+import type { BuiltPart } from "./build.ts";
 
 export class SummaryFiles {
   isClosed = false;

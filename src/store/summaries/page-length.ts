@@ -2,8 +2,8 @@
  * Chooses where a page of a summary ends. A chart has to read the messages of a page that crosses the
  * boundary of a time bucket, so pages end where buckets are likely to. The functions are pure.
  */
-import { firstIndex } from "../../../common/search.js";
-import { DAY_MS } from "../../../common/units.js";
+import { firstIndex } from "../../../common/search.ts";
+import { DAY_MS } from "../../../common/units.ts";
 
 const HOUR_MS = 3_600_000;
 /** The UTC offsets in use that are not whole hours. A zone that is missing here only has slower charts. */

@@ -9,19 +9,19 @@
  * All three only save time. If one fails, because the member has another version of summaries or the connection is
  * lost, the edge fetches the messages instead.
  */
-import { ByteReader } from "../../base/codec/byte-reader.js";
-import { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { ReadableStore } from "../message-store.js";
+import { ByteReader } from "../../base/codec/byte-reader.ts";
+import { ByteWriter } from "../../base/codec/byte-writer.ts";
+import type { ReadableStore } from "../message-store.ts";
 import {
   overlap,
   type PositionRange,
   type ScannedPage,
   type ScanPlan,
   type ScanResult,
-} from "../series/scan.js";
-import type { TopicIndex } from "../series/source.js";
-import { SUMMARY_VERSION, type SummaryName, type SummaryPart } from "../series/summary-format.js";
-import type { SeriesStore } from "../series-store.js";
+} from "../series/scan.ts";
+import type { TopicIndex } from "../series/source.ts";
+import { SUMMARY_VERSION, type SummaryName, type SummaryPart } from "../series/summary-format.ts";
+import type { SeriesStore } from "../series-store.ts";
 
 type Params = Readonly<Record<string, unknown>>;
 type Handler = (params: Params) => Promise<{ readonly bytes: Uint8Array }>;

@@ -4,18 +4,18 @@
  * Summaries refer to stream positions, not to segment files, so compaction and compression do not affect
  * them. They are only an index: whatever they do not cover is read from the messages.
  */
-import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import { isCacheable } from "../../base/topic-names/topic-name.js";
-import type { ReadableStore } from "../message-store.js";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
-import { nextBlocks } from "../messages/reading/series-scan.js";
-import type { SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { RepairableStore } from "../repairs.js";
-import { overlap } from "../series/scan.js";
-import type { SummaryFile } from "../series/summary-format.js";
-import type { SummaryIndex, SummaryPolicy } from "../series-store.js";
-import { type BuiltPart, layoutOf, SAMPLED_MESSAGES, type SummaryJob } from "./build.js";
-import type { SummaryFiles } from "./files.js";
+import { isImportedTopic } from "../../base/topic-names/imported-topic.ts";
+import { isCacheable } from "../../base/topic-names/topic-name.ts";
+import type { ReadableStore } from "../message-store.ts";
+import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import { nextBlocks } from "../messages/reading/series-scan.ts";
+import type { SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { RepairableStore } from "../repairs.ts";
+import { overlap } from "../series/scan.ts";
+import type { SummaryFile } from "../series/summary-format.ts";
+import type { SummaryIndex, SummaryPolicy } from "../series-store.ts";
+import { type BuiltPart, layoutOf, SAMPLED_MESSAGES, type SummaryJob } from "./build.ts";
+import type { SummaryFiles } from "./files.ts";
 
 export interface SummarySizes {
   /** The number of messages from which a topic gets summaries. Fewer are read in a few milliseconds. */

@@ -1,6 +1,6 @@
 /** Author: a call is stored as the user that it began with, or it fails. */
-import type { History } from "../history.js";
-import { hasUnprovableChange, type Report } from "./facts.js";
+import type { History } from "../history.ts";
+import { hasUnprovableChange, type Report } from "./facts.ts";
 
 export function checkAuthor(history: History, report: Report): void {
   for (const call of history.calls) {

@@ -1,7 +1,7 @@
 /** The questions about a history that several checks ask. */
-import { KEEPALIVE_BYTES_MAX } from "../fake-network.js";
-import { type Call, type History, NEVER } from "../history.js";
-import { ROOM } from "../program.js";
+import { KEEPALIVE_BYTES_MAX } from "../fake-network.ts";
+import { type Call, type History, NEVER } from "../history.ts";
+import { ROOM } from "../program.ts";
 
 export type Report = (rule: string, text: string) => void;
 

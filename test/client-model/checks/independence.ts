@@ -1,6 +1,6 @@
 /** Independence: a call waits only for earlier calls to its topic in the same order, and not for their backoff. */
-import { type Call, type History, NEVER } from "../history.js";
-import { areInOneOrder, isPendingAt, type Report, sharesTopic } from "./facts.js";
+import { type Call, type History, NEVER } from "../history.ts";
+import { areInOneOrder, isPendingAt, type Report, sharesTopic } from "./facts.ts";
 
 /** Covers a few calls of a healthy token function, and timers that are rounded up. */
 const SLACK_MS = 50;

@@ -1,6 +1,6 @@
 /** Leaving: with a healthy node, `close()` and `pagehide` get every call stored that has its token. */
-import { type History, NEVER } from "../history.js";
-import { cannotShareRequest, exceedsKeepalive, isBad, isPendingAt, type Report } from "./facts.js";
+import { type History, NEVER } from "../history.ts";
+import { cannotShareRequest, exceedsKeepalive, isBad, isPendingAt, type Report } from "./facts.ts";
 
 /** `close()` waits one second for its last requests, which is too short on a slower link. */
 const CLOSE_LATENCY_MS_MAX = 100;

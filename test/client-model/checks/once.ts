@@ -1,8 +1,8 @@
 /** Once: a call is stored at most once, its result is true, and it fails only for a reason of its own. */
-import { type Call, type Failure, type History, NEVER, placesOf } from "../history.js";
-import { ROOM } from "../program.js";
-import { ownKeyOf } from "../runner.js";
-import { hasUnprovableChange, isAbandoned, isPendingAt, type Report } from "./facts.js";
+import { type Call, type Failure, type History, NEVER, placesOf } from "../history.ts";
+import { ROOM } from "../program.ts";
+import { ownKeyOf } from "../runner.ts";
+import { hasUnprovableChange, isAbandoned, isPendingAt, type Report } from "./facts.ts";
 
 /** The longest backoff with `Retry-After`. A call fails early if its next attempt would come too late. */
 const BACKOFF_MS_MAX = 13_000;

@@ -2,8 +2,8 @@
  * Order: calls to a topic are stored in call order. The only exception is a call without `ordered: true` that would
  * otherwise be lost with its page or its closed client, and the client then warns.
  */
-import { type Call, type History, NEVER } from "../history.js";
-import { areInOneOrder, cannotShareRequest, hasUnprovableChange, type Report } from "./facts.js";
+import { type Call, type History, NEVER } from "../history.ts";
+import { areInOneOrder, cannotShareRequest, hasUnprovableChange, type Report } from "./facts.ts";
 
 const ORDER_WARNING = /reordered/;
 

@@ -5,11 +5,11 @@ import { promisify } from "node:util";
 import mqtt from "mqtt";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { type Account, Admin, KEY, tokenOf } from "../../integration/clients/closed-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { type Account, Admin, KEY, tokenOf } from "../../integration/clients/closed-node.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -18,7 +18,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const LONG = "<b>&é".padEnd(60, "thermometer");
 const directory = temporaryDirectory("access");

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { BrowserContextOptions, Locator, Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -16,7 +16,7 @@ import {
   newPage,
   PATIENCE,
   pixelsTooWide,
-} from "./support.js";
+} from "./support.ts";
 
 /** Chromium takes two taps within 400 ms for a double tap. */
 const DOUBLE_TAP_MS = 450;

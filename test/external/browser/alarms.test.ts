@@ -1,10 +1,10 @@
 /** Tests alarms in the dashboard: creating a rule from a chart, threshold lines, raised alarms and the rule list. */
 import type { Page } from "playwright-core";
 import { beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.ts";
 
 const MARKUP = "shop/<img src=x onerror=alert(1)>&a=%2F?";
 const WARM = { filter: "shop/+", when: "t > -15" };

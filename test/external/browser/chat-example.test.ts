@@ -2,20 +2,20 @@
 import { randomBytes } from "node:crypto";
 import type { Page, Request } from "playwright-core";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { BAD_LOGIN } from "../../integration/access/login-stage.js";
-import { run } from "../../integration/cli/in-process.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { mqttAt } from "../../integration/tls/support.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { readText } from "../../tidy/source.js";
-import { brokenRules, browserForTest, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { BAD_LOGIN } from "../../integration/access/login-stage.ts";
+import { run } from "../../integration/cli/in-process.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { mqttAt } from "../../integration/tls/support.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { readText } from "../../tidy/source.ts";
+import { brokenRules, browserForTest, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.ts";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & <b>açaí</b>`;
 

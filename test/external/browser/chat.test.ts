@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { builtFile, findProgram, repositoryRoot } from "../../../load/lib/paths.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { browserForSuite, PATIENCE } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { builtFile, findProgram, repositoryRoot } from "../../../load/lib/paths.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.ts";
+import { browserForSuite, PATIENCE } from "./support.ts";
 
 const ROOM = "sala";
 const directory = temporaryDirectory("chat");

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { join } from "node:path";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
 
 const PAGE = `<!doctype html>
 <title>jangada</title>

@@ -2,14 +2,14 @@
 import type { Server as HttpServer } from "node:http";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { addConsumer } from "../../integration/clients/consumer-admin.js";
-import { autoClose } from "../../support/cleanup.js";
-import { urlOf } from "../../support/http-calls.js";
-import { serveClientPage } from "./client-page.js";
-import { browserForSuite } from "./support.js";
+import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { addConsumer } from "../../integration/clients/consumer-admin.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { serveClientPage } from "./client-page.ts";
+import { browserForSuite } from "./support.ts";
 
 /** This exceeds a browser's limit of six HTTP/1.1 connections to one host. */
 const TABS = 10;

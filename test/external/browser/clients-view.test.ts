@@ -3,14 +3,14 @@ import { join } from "node:path";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import type { Trace } from "../../../clients/js/src/wire.js";
-import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
+import type { Trace } from "../../../clients/js/src/wire.ts";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -20,7 +20,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
 const HOSTILE = `<img src=x onerror="alert(1)">&search=#/`.padEnd(60, "plant_7/");

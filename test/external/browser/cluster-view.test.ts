@@ -3,9 +3,9 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import type { ClientList } from "../../../clients/js/src/wire.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { adminPages } from "./admin-page.js";
+import type { ClientList } from "../../../clients/js/src/wire.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { adminPages } from "./admin-page.ts";
 
 const start = adminPages();
 

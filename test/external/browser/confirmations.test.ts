@@ -1,11 +1,11 @@
 /** Tests that the dashboard says only what the node has confirmed, in its own words, and that a double click acts once. */
 import type { Locator, Page } from "playwright-core";
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import type { Consumer, FailedJobPage } from "../../../clients/js/src/wire.js";
-import { receiver } from "../../support/endpoints.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import type { Consumer, FailedJobPage } from "../../../clients/js/src/wire.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const start = adminPages();
 

@@ -1,11 +1,11 @@
 /** Tests cookie logins in cross-origin, same-site tabs that share a connection while the cookie changes. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
-import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
-import { type Account, Admin } from "../../integration/clients/closed-node.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { serveClientPage } from "./client-page.js";
-import { browserForSuite, newPage, PATIENCE } from "./support.js";
+import { type ClientOptions, Jangada } from "../../../clients/js/src/index.ts";
+import { type Account, Admin } from "../../integration/clients/closed-node.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { serveClientPage } from "./client-page.ts";
+import { browserForSuite, newPage, PATIENCE } from "./support.ts";
 
 let pages: Awaited<ReturnType<typeof serveClientPage>>;
 let node: TestNode;

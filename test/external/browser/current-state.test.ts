@@ -1,9 +1,9 @@
 /** Tests that the home page and the Alarms tab show what is true now. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { notificationService } from "../../support/notification-services.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const start = adminPages();
 const FREEZER = { filter: "freezer", when: "t > -15" };

@@ -1,7 +1,7 @@
 /** Tests the dashboard's form that adds a device. */
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { adminPages } from "./admin-page.js";
+import { adminPages } from "./admin-page.ts";
 
 const DAY_MS = 86_400_000;
 const start = adminPages();

@@ -1,11 +1,11 @@
 /** Tests in Chromium that the client names the cause of failures that a browser hides from a page. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { tokenOf } from "../../integration/clients/closed-node.js";
-import { urlOf } from "../../support/http-calls.js";
-import { serveClientPage } from "./client-page.js";
-import { browserForSuite, newPage } from "./support.js";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { tokenOf } from "../../integration/clients/closed-node.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { serveClientPage } from "./client-page.ts";
+import { browserForSuite, newPage } from "./support.ts";
 
 type Site = Awaited<ReturnType<typeof serveClientPage>>;
 

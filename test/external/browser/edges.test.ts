@@ -1,8 +1,8 @@
 /** Tests the dashboard that an edge serves. Screenshots go to test-output/dashboard. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { clientAt, edgeOf, started, streamAt } from "../../integration/edges/stage.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { clientAt, edgeOf, started, streamAt } from "../../integration/edges/stage.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -12,7 +12,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
 const browser = browserForSuite();

@@ -1,20 +1,20 @@
 /** Tests a plain EventSource in Chromium, WebKit and Firefox: many tabs over HTTPS, and tickets across sites. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { type Account, Admin } from "../../integration/clients/closed-node.js";
-import { as, ask } from "../../integration/http/access/closed-host.js";
-import { startTlsNode } from "../../integration/tls/support.js";
-import { urlOf } from "../../support/http-calls.js";
-import { readText } from "../../tidy/source.js";
-import { Front } from "../recipes/front.js";
-import { PROXIES } from "../recipes/proxies.js";
-import type { Browser, Tab } from "./engines/browser.js";
-import { ENGINES, startBrowser } from "./engines/engines.js";
-import { servePage } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { type Account, Admin } from "../../integration/clients/closed-node.ts";
+import { as, ask } from "../../integration/http/access/closed-host.ts";
+import { startTlsNode } from "../../integration/tls/support.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { readText } from "../../tidy/source.ts";
+import { Front } from "../recipes/front.ts";
+import { PROXIES } from "../recipes/proxies.ts";
+import type { Browser, Tab } from "./engines/browser.ts";
+import { ENGINES, startBrowser } from "./engines/engines.ts";
+import { servePage } from "./support.ts";
 
 const BACK = { timeout: 45_000 } as const;
 const TABS = 20;

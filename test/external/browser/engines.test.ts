@@ -5,21 +5,21 @@
 import type { Server } from "node:http";
 import mqtt from "mqtt";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { HttpListener } from "../../../src/protocols/http/server/listener.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { urlOf } from "../../support/http-calls.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { serveClientPage } from "./client-page.js";
-import type { Browser, Tab } from "./engines/browser.js";
-import { ENGINES, startBrowser } from "./engines/engines.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { HttpListener } from "../../../src/protocols/http/server/listener.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { serveClientPage } from "./client-page.ts";
+import type { Browser, Tab } from "./engines/browser.ts";
+import { ENGINES, startBrowser } from "./engines/engines.ts";
 
 /** This timeout allows for a node's restart and for the browser's reconnection backoff. */
 const BACK = { timeout: 45_000 } as const;

@@ -1,9 +1,9 @@
 /** Tests that charts show each amount at the time in which it happened, and mark what is only estimated. */
 import { readFile } from "node:fs/promises";
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE, PLOT_SPY } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE, PLOT_SPY } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 const start = adminPages({ timezoneId: "UTC", locale: "en-GB" });

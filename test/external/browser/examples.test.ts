@@ -1,12 +1,12 @@
 import type { BrowserContext, Page } from "playwright-core";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
 import {
   brokenRules,
   browserForTest,
@@ -15,7 +15,7 @@ import {
   PHONE,
   pixelsTooWide,
   servePage,
-} from "./support.js";
+} from "./support.ts";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & <b hx-get="/">açaí</b>`;
 const COMMANDS = commandsIn(readText("clients/examples/README.md")).map(({ text }) => text.split(" "));

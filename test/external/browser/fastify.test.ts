@@ -2,10 +2,10 @@
 import { streamTopics } from "jangada/fastify";
 import { startBroker } from "jangada/server";
 import { expect, it } from "vitest";
-import { type App, SSE, serve } from "../../integration/embed/fastify-app.js";
-import { autoClose } from "../../support/cleanup.js";
-import { ENGINES, startBrowser } from "./engines/engines.js";
-import { PATIENCE } from "./support.js";
+import { type App, SSE, serve } from "../../integration/embed/fastify-app.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { ENGINES, startBrowser } from "./engines/engines.ts";
+import { PATIENCE } from "./support.ts";
 
 const PAGE = `<script>
   var shown = [];

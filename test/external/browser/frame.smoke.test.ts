@@ -6,13 +6,13 @@ import { join } from "node:path";
 import mqtt from "mqtt";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import { routeOf, VIEWS } from "../../../clients/dashboard/src/route.js";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { EMPTY_DISK_FLAG } from "../../support/empty-disk.js";
+import { routeOf, VIEWS } from "../../../clients/dashboard/src/route.ts";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { EMPTY_DISK_FLAG } from "../../support/empty-disk.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -22,7 +22,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const LONG = "<b>/plant_7/".padEnd(58, "assembly/");
 const root = temporaryDirectory("dashboard");

@@ -1,9 +1,9 @@
 /** Runs the short scripts of docs/web/live-pages.md, presence.md and progress.md in Chromium. */
 import { expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { browserForTest, newPage, PATIENCE, servePage } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { browserForTest, newPage, PATIENCE, servePage } from "./support.ts";
 
 const GUIDES = ["live-pages", "presence", "progress"]
   .map((name) => readText(`docs/web/${name}.md`))

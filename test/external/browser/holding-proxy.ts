@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { deferred } from "../../support/deferred.js";
-import { until } from "../../support/until.js";
+import { deferred } from "../../support/deferred.ts";
+import { until } from "../../support/until.ts";
 
 /** The paths of the pages and modules that `serveClientPage` serves. All other paths belong to the node. */
 const SITE_PATH = /^\/($|\/|client\/|eventsource-parser\/|favicon)/;

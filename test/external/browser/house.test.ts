@@ -1,9 +1,9 @@
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { snapshotOf } from "../../../load/pictures/camera.js";
-import { HOUSE, House, LONG } from "../../../load/pictures/house.js";
-import { STEPS, viewsOf } from "../../../load/pictures/views.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { snapshotOf } from "../../../load/pictures/camera.ts";
+import { HOUSE, House, LONG } from "../../../load/pictures/house.ts";
+import { STEPS, viewsOf } from "../../../load/pictures/views.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -13,7 +13,7 @@ import {
   PHONE,
   PLOT_SPY,
   pixelsTooWide,
-} from "./support.js";
+} from "./support.ts";
 
 const directory = temporaryDirectory("house");
 let house: House;

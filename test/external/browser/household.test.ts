@@ -1,9 +1,9 @@
 /** Tests setting up retention and alarms on their own tabs, and the status line that reports the results. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { notificationService } from "../../support/notification-services.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE, pixelsTooWide } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE, pixelsTooWide } from "./support.ts";
 
 const start = adminPages();
 const TABS_MAX = 60;

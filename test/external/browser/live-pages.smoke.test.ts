@@ -3,10 +3,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { expect, it } from "vitest";
-import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
-import { Shell } from "../../integration/docs/shell.js";
-import { readText } from "../../tidy/source.js";
-import { browserForTest, newPage, PATIENCE } from "./support.js";
+import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.ts";
+import { Shell } from "../../integration/docs/shell.ts";
+import { readText } from "../../tidy/source.ts";
+import { browserForTest, newPage, PATIENCE } from "./support.ts";
 
 const GUIDE = readText("docs/web/live-pages.md");
 const APP = "A page with notifications and presence";

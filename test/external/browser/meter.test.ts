@@ -2,9 +2,9 @@
 import { readFile } from "node:fs/promises";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { notificationService } from "../../support/notification-services.js";
-import { adminPages } from "./admin-page.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { adminPages } from "./admin-page.ts";
 
 const HOUR_MS = 3_600_000;
 const YEAR = new Date().getFullYear() - 1;

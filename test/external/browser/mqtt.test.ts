@@ -5,10 +5,10 @@ import { dirname, join } from "node:path";
 import type { MqttClient } from "mqtt";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { HttpConnection, topicPath } from "../../../load/lib/http-client.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { browserForSuite, servePage } from "./support.js";
+import { HttpConnection, topicPath } from "../../../load/lib/http-client.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { browserForSuite, servePage } from "./support.ts";
 
 const TOPIC = "praça/mqtt";
 const BUNDLE = join(dirname(createRequire(import.meta.url).resolve("mqtt/package.json")), "dist/mqtt.min.js");

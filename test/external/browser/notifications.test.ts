@@ -1,10 +1,10 @@
 /** Tests setting up alarm notifications in the dashboard. They are sent to mocks of the services. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.js";
-import { receiver } from "../../support/endpoints.js";
-import { notificationService } from "../../support/notification-services.js";
-import { adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const start = adminPages();
 

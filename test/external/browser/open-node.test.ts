@@ -3,15 +3,15 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { BrowserContext, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { freePort, isReady } from "../../../load/lib/support.js";
-import { PROGRAM } from "../../integration/cli/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { Site } from "../../integration/mosquitto-import/support.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { composeVariables, imageVariables } from "../../support/docker-settings.js";
-import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage, PATIENCE, servePage } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { freePort, isReady } from "../../../load/lib/support.ts";
+import { PROGRAM } from "../../integration/cli/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { Site } from "../../integration/mosquitto-import/support.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { composeVariables, imageVariables } from "../../support/docker-settings.ts";
+import { readText } from "../../tidy/source.ts";
+import { launchBrowser, newPage, PATIENCE, servePage } from "./support.ts";
 
 const RESOLVER =
   "MAP rebound.example 127.0.0.1, MAP other.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";

@@ -1,10 +1,10 @@
 /** Tests what the dashboard shows once its node has lost the quorum, and once that node has died. */
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const start = adminPages();
 

@@ -1,11 +1,11 @@
 /** Tests `followStream` and the client in Chromium with the back/forward cache on, which Playwright normally disables. */
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { answer, type Deed, playNode, stream } from "../../integration/clients/played-node.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { serveClientPage } from "./client-page.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { answer, type Deed, playNode, stream } from "../../integration/clients/played-node.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { serveClientPage } from "./client-page.ts";
 
 let site: Awaited<ReturnType<typeof serveClientPage>>;
 let node: TestNode;

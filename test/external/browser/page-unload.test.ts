@@ -3,17 +3,17 @@
  * is unacknowledged must be stored exactly once and in call order, within the 64 KiB that browsers allow.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { tokenOf } from "../../integration/clients/closed-node.js";
-import { numbers } from "../../integration/clients/controlled-network.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { serveClientPage } from "./client-page.js";
-import type { Browser } from "./engines/browser.js";
-import { startBrowser } from "./engines/engines.js";
-import type { Stage } from "./holding-proxy.js";
-import { EXITS, type Exit, type Route, Visit } from "./page-visit.js";
-import { PATIENCE } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { tokenOf } from "../../integration/clients/closed-node.ts";
+import { numbers } from "../../integration/clients/controlled-network.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { serveClientPage } from "./client-page.ts";
+import type { Browser } from "./engines/browser.ts";
+import { startBrowser } from "./engines/engines.ts";
+import type { Stage } from "./holding-proxy.ts";
+import { EXITS, type Exit, type Route, Visit } from "./page-visit.ts";
+import { PATIENCE } from "./support.ts";
 
 /** The functions that the tests' scripts use in the page. `publish` pads each number with spaces to `length` bytes. */
 const PAGE_FUNCTIONS = `

@@ -1,10 +1,10 @@
 /** A visit to a page that uses the JavaScript client. A test can hold the page's first write, leave, and come back. */
 import { expect, onTestFinished } from "vitest";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { autoClose } from "../../support/cleanup.js";
-import type { Browser, Tab } from "./engines/browser.js";
-import { HoldingProxy, type Stage } from "./holding-proxy.js";
-import { PATIENCE } from "./support.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import type { Browser, Tab } from "./engines/browser.ts";
+import { HoldingProxy, type Stage } from "./holding-proxy.ts";
+import { PATIENCE } from "./support.ts";
 
 const SLOW_ROUND_TRIP_MS = 1_500;
 

@@ -6,10 +6,10 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { brokenRules, browserForSuite, DESK, newPage, PHONE, pixelsTooWide } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { brokenRules, browserForSuite, DESK, newPage, PHONE, pixelsTooWide } from "./support.ts";
 
 const PICTURES = join(repositoryRoot(), "test-output", "pages");
 const dataDir = temporaryDirectory("pages-data");

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 const METER = "topic=meter&field=kWh&kind=counter";

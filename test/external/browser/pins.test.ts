@@ -1,10 +1,10 @@
 /** Tests the dashboard's pinned charts, and the URLs that share them, in Chromium. */
 import type { Page } from "playwright-core";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.ts";
 
 const browser = browserForSuite();
 let node: TestNode;

@@ -1,7 +1,7 @@
 /** Tests in a real browser that the dashboard shows publishers to administrators, and grants the permission. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { adminPages } from "./admin-page.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { adminPages } from "./admin-page.ts";
 
 const start = adminPages();
 

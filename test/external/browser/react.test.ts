@@ -3,12 +3,12 @@ import { createServer } from "node:http";
 import { connect, createServer as createTcpServer, type Socket } from "node:net";
 import { build } from "esbuild";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { Admin, KEY, tokenOf } from "../../integration/clients/closed-node.js";
-import { listening } from "../../support/endpoints.js";
-import { startTestNode } from "../../support/test-node.js";
-import { startBrowser } from "./engines/engines.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { Admin, KEY, tokenOf } from "../../integration/clients/closed-node.ts";
+import { listening } from "../../support/endpoints.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { startBrowser } from "./engines/engines.ts";
 
 const SOON = { timeout: 30_000 } as const;
 const ORDERS = 26;

@@ -1,9 +1,9 @@
 /** Tests that the dashboard says how many messages an action removes, and asks first. */
 import { expect, it } from "vitest";
-import { payloadsOf, putRule } from "../../integration/retention/support.js";
-import { publishMessage, sendJson } from "../../support/http-calls.js";
-import { adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { payloadsOf, putRule } from "../../integration/retention/support.ts";
+import { publishMessage, sendJson } from "../../support/http-calls.ts";
+import { adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const open = adminPages();
 

@@ -1,7 +1,7 @@
 /** Tests the Revocations page of the Access tab. */
 import { expect, it } from "vitest";
-import { adminOf } from "../../integration/access/revocation-stage.js";
-import { adminPages } from "./admin-page.js";
+import { adminOf } from "../../integration/access/revocation-stage.ts";
+import { adminPages } from "./admin-page.ts";
 
 const open = adminPages();
 const CA = "O=<b>Acme & Sons, CN=Device CA";

@@ -1,8 +1,8 @@
 /** Tests the dashboard's Schemas tab. */
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { publishMessage } from "../../support/http-calls.js";
-import { adminPages } from "./admin-page.js";
+import { publishMessage } from "../../support/http-calls.ts";
+import { adminPages } from "./admin-page.ts";
 
 const open = adminPages();
 

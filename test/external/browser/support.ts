@@ -7,11 +7,11 @@ import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
 import type { BrowserContext, Page } from "playwright-core";
 import { afterAll, beforeAll } from "vitest";
-import { launchBrowser } from "../../../load/lib/browser.js";
-import { autoClose } from "../../support/cleanup.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { launchBrowser } from "../../../load/lib/browser.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
-export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
+export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.ts";
 
 /** Options for `expect.poll`, with a timeout that allows for a busy machine. */
 export const PATIENCE = { timeout: PATIENCE_MS } as const;

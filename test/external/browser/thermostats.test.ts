@@ -3,14 +3,14 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BrowserContext, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { autoClose } from "../../support/cleanup.js";
-import { readText } from "../../tidy/source.js";
-import { startBrowser } from "./engines/engines.js";
-import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { readText } from "../../tidy/source.ts";
+import { startBrowser } from "./engines/engines.ts";
+import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.ts";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & açaí`;
 /** The example raises an alarm after ten seconds, so waiting for one needs a longer timeout. */

@@ -2,11 +2,11 @@
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { Admin } from "../../integration/clients/closed-node.js";
-import { startTestNode } from "../../support/test-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { Admin } from "../../integration/clients/closed-node.ts";
+import { startTestNode } from "../../support/test-node.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -16,7 +16,7 @@ import {
   PHONE,
   PLOT_SPY,
   pixelsTooWide,
-} from "./support.js";
+} from "./support.ts";
 
 const dataDir = temporaryDirectory("topic-page-data");
 let server: Server;

@@ -1,8 +1,8 @@
 /** Tests the totals that a chart shows, the settings that correct a meter's total, and the tree beside it. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { PATIENCE } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { PATIENCE } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.parse("2024-03-05T01:00Z");

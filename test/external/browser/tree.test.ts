@@ -2,11 +2,11 @@
 import mqtt from "mqtt";
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Administrator } from "../../../load/lib/accounts.js";
-import { runCommand } from "../../../load/lib/commands.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Administrator } from "../../../load/lib/accounts.ts";
+import { runCommand } from "../../../load/lib/commands.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -16,7 +16,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const LONG = "<b>/plant_7/".padEnd(58, "assembly_");
 const FLEET = 3_000;

@@ -1,9 +1,9 @@
 /** Tests a chart's bars, unit and factor, the editing of pins, and what charts and lists say about their data. */
 import { readFile } from "node:fs/promises";
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type AdminPage, adminPages } from "./admin-page.js";
-import { DESK, PATIENCE, PLOT_SPY } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type AdminPage, adminPages } from "./admin-page.ts";
+import { DESK, PATIENCE, PLOT_SPY } from "./support.ts";
 
 const DAY_MS = 86_400_000;
 const start = adminPages({ timezoneId: "America/Sao_Paulo", locale: "en-GB" });

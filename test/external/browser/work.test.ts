@@ -3,12 +3,12 @@ import { join } from "node:path";
 import mqtt from "mqtt";
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
-import type { Pulled } from "../../../load/lib/consumer-api.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { isSigned, receiver } from "../../support/endpoints.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.ts";
+import type { Pulled } from "../../../load/lib/consumer-api.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { isSigned, receiver } from "../../support/endpoints.ts";
 import {
   brokenRules,
   browserForSuite,
@@ -18,7 +18,7 @@ import {
   PHONE,
   pixelsTooWide,
   wrappedCells,
-} from "./support.js";
+} from "./support.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)>&amp;";
 const LONG = "reports".padEnd(60, "assembly");

@@ -7,12 +7,12 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
-import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
-import { inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.js";
-import { readText } from "../../tidy/source.js";
-import { unpackNode } from "./debian-node.js";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.ts";
+import { inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.ts";
+import { readText } from "../../tidy/source.ts";
+import { unpackNode } from "./debian-node.ts";
 
 const TOPICS = 300;
 

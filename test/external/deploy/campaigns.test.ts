@@ -1,8 +1,8 @@
 /** Runs the short campaigns and benchmarks of docs/contributing/campaigns.md. Each must exit with 0 and print a result. */
 import { expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
 
 const COMMAND_MS_MAX = 1_200_000;
 

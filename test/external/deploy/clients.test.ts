@@ -2,13 +2,13 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
 
 const COMMAND_MS_MAX = 300_000;
 const PATIENCE_MS = 30_000;

@@ -5,13 +5,13 @@
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort, isReady } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { readText } from "../../tidy/source.js";
-import { clear, uniqueName } from "./engine.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort, isReady } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { readText } from "../../tidy/source.ts";
+import { clear, uniqueName } from "./engine.ts";
 
 const COMMAND_MS_MAX = 900_000;
 const POLL = { timeout: 60_000, interval: 250 };

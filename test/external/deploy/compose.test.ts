@@ -4,12 +4,12 @@
  * available, set WITHOUT_GRAFANA, and set GRAFANA_IMAGE to any other image.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { freePort, waitUntil } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { Terminal } from "../../integration/docs/terminal.js";
-import { readText } from "../../tidy/source.js";
-import { uniqueName, watching } from "./engine.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { freePort, waitUntil } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { Terminal } from "../../integration/docs/terminal.ts";
+import { readText } from "../../tidy/source.ts";
+import { uniqueName, watching } from "./engine.ts";
 
 const COMMAND_MS_MAX = 900_000;
 const PATIENCE_MS = 60_000;

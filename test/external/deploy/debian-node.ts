@@ -1,7 +1,7 @@
 /** Gets Debian 13's Node for any architecture, without installing anything on this machine. */
 import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { onHost } from "./systemd-machine.js";
+import { onHost } from "./systemd-machine.ts";
 
 const SOURCE =
   "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main";

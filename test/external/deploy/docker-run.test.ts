@@ -3,11 +3,11 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { isReady, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
-import { baseImage, clear, docker, uniqueName } from "./engine.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { isReady, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
+import { baseImage, clear, docker, uniqueName } from "./engine.ts";
 
 const NAME = uniqueName();
 const MACHINES = [1, 2, 3];

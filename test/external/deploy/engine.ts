@@ -1,8 +1,8 @@
 /** Helpers for tests that run nodes in containers. */
 import { randomBytes } from "node:crypto";
-import { askScript, run } from "../../../load/campaigns/compose/engine.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
+import { askScript, run } from "../../../load/campaigns/compose/engine.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
 
 /** The timeout of a Docker command. It must be long enough to build an image, including its downloads. */
 const COMMAND_MS_MAX = 900_000;

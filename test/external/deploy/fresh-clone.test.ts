@@ -2,11 +2,11 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
 
 const PATIENCE_MS = 180_000;
 

@@ -5,13 +5,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { Shell } from "../../integration/docs/shell.js";
-import { parse, stringify } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { Shell } from "../../integration/docs/shell.ts";
+import { parse, stringify } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
 
 const PAGE = readText("docs/devices/alarms.md");
 const DRIVER = join(repositoryRoot(), "load/campaigns/home-assistant/rest_api.py");

@@ -5,17 +5,17 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
+import { Child } from "../../../load/lib/children.ts";
 import {
   accepts,
   freePort,
   removeDirectory,
   seededRandom,
   temporaryDirectory,
-} from "../../../load/lib/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { Shell } from "../../integration/docs/shell.js";
-import { readText } from "../../tidy/source.js";
+} from "../../../load/lib/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { Shell } from "../../integration/docs/shell.ts";
+import { readText } from "../../tidy/source.ts";
 
 const START_MS = Date.parse("2024-01-01T00:00:00+01:00");
 const HOURS = (366 + 365) * 24;

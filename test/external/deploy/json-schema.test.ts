@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
+import { startTestNode } from "../../support/test-node.ts";
 
 interface Case {
   readonly description: string;

@@ -1,11 +1,11 @@
 /** Runs the k6 commands of docs/operations/measuring.md briefly, against a node that requires authentication. */
 import { exec } from "node:child_process";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Group } from "../../../load/bench/contestants.js";
-import { Administrator, basic } from "../../../load/lib/accounts.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
+import { Group } from "../../../load/bench/contestants.ts";
+import { Administrator, basic } from "../../../load/lib/accounts.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
 
 const commands = commandsOf(readText("docs/operations/measuring.md"), "Load testing with k6");
 const [publish = "", streams = ""] = commands;

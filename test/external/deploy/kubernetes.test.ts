@@ -5,11 +5,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
-import { askForAll, isServing, uniqueName, watching } from "./engine.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.ts";
+import { commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
+import { askForAll, isServing, uniqueName, watching } from "./engine.ts";
 
 const NAMESPACE = uniqueName();
 const COMMAND_MS_MAX = 600_000;

@@ -4,8 +4,8 @@ import { chownSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 /** PostgreSQL refuses to run as root, so root runs it as the user nobody. */
 const NOBODY = 65_534;

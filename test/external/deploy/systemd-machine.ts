@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { until } from "../../support/until.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { until } from "../../support/until.ts";
 
 /** The machine's external IP address. It is the address that the manual uses for the first member. */
 export const ADDRESS = "10.0.0.1";

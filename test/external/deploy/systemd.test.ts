@@ -11,12 +11,12 @@
 import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { builtCheckout, RELEASES } from "../../../load/lib/releases.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
-import { readText } from "../../tidy/source.js";
-import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
+import { builtCheckout, RELEASES } from "../../../load/lib/releases.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.ts";
+import { readText } from "../../tidy/source.ts";
+import { ADDRESS, Machine, onHost } from "./systemd-machine.ts";
 
 /** The last release that had no .deb. */
 const RELEASE_WITHOUT_DEB = "4d5b3ab";

@@ -1,14 +1,14 @@
 /** Tests that this build opens the data directories and the backup of every release, with all features' data. */
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { runCommand } from "../../../load/lib/commands.js";
-import { builtFile } from "../../../load/lib/paths.js";
-import { RELEASES } from "../../../load/lib/releases.js";
-import { startServer } from "../../../load/lib/server.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { OldCluster, positionOf, VERSIONS } from "./old-data/old-cluster.js";
-import { SLOWLY } from "./old-data/site.js";
+import { runCommand } from "../../../load/lib/commands.ts";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { RELEASES } from "../../../load/lib/releases.ts";
+import { startServer } from "../../../load/lib/server.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { OldCluster, positionOf, VERSIONS } from "./old-data/old-cluster.ts";
+import { SLOWLY } from "./old-data/site.ts";
 
 const CURRENT = builtFile("jangada.js");
 /** The lowest value of `--snapshot-log-bytes`. */

@@ -1,17 +1,17 @@
 /** Tests, against real releases, that this build waits below the oldest serving version, and when it stops waiting. */
 import { readFileSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { BuildTestbed } from "../../../load/lib/build-testbed.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { askOnce } from "../../../load/lib/http-client.js";
-import { builtFile } from "../../../load/lib/paths.js";
-import { builtCheckout, LAST_RELEASE, programOf } from "../../../load/lib/releases.js";
-import { accepts } from "../../../load/lib/support.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { OldCluster } from "./old-data/old-cluster.js";
-import { Site, SLOWLY } from "./old-data/site.js";
+import { BuildTestbed } from "../../../load/lib/build-testbed.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { askOnce } from "../../../load/lib/http-client.ts";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { builtCheckout, LAST_RELEASE, programOf } from "../../../load/lib/releases.ts";
+import { accepts } from "../../../load/lib/support.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { OldCluster } from "./old-data/old-cluster.ts";
+import { Site, SLOWLY } from "./old-data/site.ts";
 
 const CURRENT = builtFile("jangada.js");
 const ADVICE = /at cluster version 10.*stop all members.*release 1\.3\.0/;

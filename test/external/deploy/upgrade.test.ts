@@ -1,10 +1,10 @@
 /** Tests the upgrade campaign: it upgrades the last release to this build once, and its checkers must find planted faults. */
 
 import { describe, expect, it } from "vitest";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { checkStore } from "../../../load/campaigns/harness/checker.js";
-import { Book } from "../../../load/campaigns/upgrade/book.js";
-import { Doors } from "../../../load/campaigns/upgrade/doors.js";
+import { run } from "../../../load/campaigns/compose/engine.ts";
+import { checkStore } from "../../../load/campaigns/harness/checker.ts";
+import { Book } from "../../../load/campaigns/upgrade/book.ts";
+import { Doors } from "../../../load/campaigns/upgrade/doors.ts";
 
 const COMMAND_MS_MAX = 1_200_000;
 

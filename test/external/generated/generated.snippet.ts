@@ -2,10 +2,10 @@
 import { cp, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, it, type TestContext } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { scratch, shell } from "../snippets/shell.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { scratch, shell } from "../snippets/shell.ts";
 
 const LOGIN = { user: "ana", password: "a long password" };
 

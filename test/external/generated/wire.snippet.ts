@@ -2,8 +2,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { TYPES_START, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.js";
-import { scratch } from "../snippets/shell.js";
+import { TYPES_START, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.ts";
+import { scratch } from "../snippets/shell.ts";
 
 /** The generator runs through npx, because it needs TypeScript 5, which npm cannot install beside our version. */
 const GENERATOR = [

@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
-import { expectWorking, freshCheckout, serve, sh, textAt } from "./support.js";
+import { expectWorking, freshCheckout, serve, sh, textAt } from "./support.ts";
 
 const ROUNDS = Number(process.env["START_ROUNDS"] ?? 1);
 const LONG_AGO = new Date(2020, 0);

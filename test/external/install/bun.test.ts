@@ -2,13 +2,13 @@
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { accepts, freePort } from "../../../load/lib/support.js";
-import { read, seenUpTo, streamsAt } from "../../integration/embed/fastify-app.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { emptyFolder, sh } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { read, seenUpTo, streamsAt } from "../../integration/embed/fastify-app.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { emptyFolder, sh } from "./support.ts";
 
 const HOSTS = { bun: "1.5.0", h3: "1.15.11", hono: "5.0.7" };
 const COMMON = `

@@ -3,12 +3,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { expect, onTestFailed, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { Child, type SpawnOptions } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { PROXIES } from "../recipes/proxies.js";
-import { emptyFolder, textAt } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { Child, type SpawnOptions } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { PROXIES } from "../recipes/proxies.ts";
+import { emptyFolder, textAt } from "./support.ts";
 
 export interface Deployment {
   /** The URL of nginx. */

@@ -2,9 +2,9 @@
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { readText } from "../../tidy/source.js";
-import { sh, tool } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { readText } from "../../tidy/source.ts";
+import { sh, tool } from "./support.ts";
 
 const NODES = [process.execPath, ...(process.env["OTHER_NODES"]?.split(" ").filter(Boolean) ?? [])];
 const README = /```js\n(import \{ startBroker.*?)```/s.exec(readText("README.md"))?.[1] ?? "throw 'none'";

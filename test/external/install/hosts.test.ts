@@ -4,14 +4,14 @@ import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { EventSourceParserStream } from "eventsource-parser/stream";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { accepts, freePort } from "../../../load/lib/support.js";
-import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { readText } from "../../tidy/source.js";
-import { browserForTest, newPage } from "../browser/support.js";
-import { emptyFolder, expectWorking, serve, sh } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { commandsIn } from "../../integration/docs/doc-commands.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { readText } from "../../tidy/source.ts";
+import { browserForTest, newPage } from "../browser/support.ts";
+import { emptyFolder, expectWorking, serve, sh } from "./support.ts";
 
 const HOSTS = {
   "@hono/node-server": "2.2.0",

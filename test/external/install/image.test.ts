@@ -2,10 +2,10 @@
 import { cpSync, readFileSync, renameSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { readText } from "../../tidy/source.js";
-import { emptyFolder, expectWorking, serve, sh } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { readText } from "../../tidy/source.ts";
+import { emptyFolder, expectWorking, serve, sh } from "./support.ts";
 
 const dockerfile = readText("Dockerfile").replaceAll("\\\n", "");
 const argumentsOf = (pattern: RegExp): string[] =>

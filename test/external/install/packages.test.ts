@@ -3,10 +3,10 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
-import { sample } from "../../support/effort.js";
-import { readText } from "../../tidy/source.js";
-import { expectEmbeddable } from "./embedded.js";
-import { emptyFolder, expectWorking, freshCheckout, projectWith, serve, sh, tool } from "./support.js";
+import { sample } from "../../support/effort.ts";
+import { readText } from "../../tidy/source.ts";
+import { expectEmbeddable } from "./embedded.ts";
+import { emptyFolder, expectWorking, freshCheckout, projectWith, serve, sh, tool } from "./support.ts";
 
 const APP = `
 import { Jangada } from "@jangada/client";

@@ -4,8 +4,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, expect, it } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { browserForSuite, newPage, pixelsTooWide } from "../browser/support.js";
+import { readText } from "../../tidy/source.ts";
+import { browserForSuite, newPage, pixelsTooWide } from "../browser/support.ts";
 
 /** No server listens on this origin. Playwright intercepts the requests, and responds with the built files. */
 const SITE = "http://localhost";

@@ -4,9 +4,9 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, symlinkSync, writeFileSy
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, expect, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 const READY_MS_MAX = 200_000;
 const NPM = {

@@ -3,14 +3,14 @@ import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { installWorkerd, startWorker } from "../../../load/lib/workerd.js";
-import { numbers, textsAt } from "../../integration/clients/controlled-network.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { emptyFolder } from "./support.js";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { installWorkerd, startWorker } from "../../../load/lib/workerd.ts";
+import { numbers, textsAt } from "../../integration/clients/controlled-network.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { emptyFolder } from "./support.ts";
 
 const sourceOf = (url: string, options: string): string => `
 import { Jangada } from "jangada";

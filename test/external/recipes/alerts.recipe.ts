@@ -3,11 +3,11 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { emptyFolder } from "../../integration/cli/pseudo-terminal.js";
-import { startTestNode } from "../../support/test-node.js";
-import { stringify } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { emptyFolder } from "../../integration/cli/pseudo-terminal.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { stringify } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
 
 type Labels = Readonly<Record<string, string>>;
 /** A node's metrics by series name. A string gives per-minute values in promtool's notation, and a number is a constant. */

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Certificate } from "./recipe-text.js";
+import type { Certificate } from "./recipe-text.ts";
 
 export function certify(directory: string, address = "127.0.0.1"): Certificate {
   const [certificate, key, both] = ["fullchain.pem", "key.pem", "both.pem"].map((name) =>

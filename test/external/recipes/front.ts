@@ -1,12 +1,12 @@
 /** Runs a proxy with its recipe from docs/recipes, changing only the addresses, ports and paths. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
-import { readText } from "../../tidy/source.js";
-import type { ProxyKind } from "./proxies.js";
-import { type Ports, placed } from "./recipe-text.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { accepts, freePort, waitUntil } from "../../../load/lib/support.ts";
+import { readText } from "../../tidy/source.ts";
+import type { ProxyKind } from "./proxies.ts";
+import { type Ports, placed } from "./recipe-text.ts";
 
 const PATIENCE_MS = 30_000;
 /** How long to wait for Traefik to load its routes and stop responding with 404. A mock node's own 404 would never stop. */

@@ -2,16 +2,16 @@
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { publishMessage, urlOf } from "../../support/http-calls.js";
-import { readText } from "../../tidy/source.js";
-import { Front } from "./front.js";
-import { PROXIES } from "./proxies.js";
-import { type Reader, readInNode } from "./readers.js";
-import { type Ports, uncontained } from "./recipe-text.js";
-import { Stage } from "./stage.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { publishMessage, urlOf } from "../../support/http-calls.ts";
+import { readText } from "../../tidy/source.ts";
+import { Front } from "./front.ts";
+import { PROXIES } from "./proxies.ts";
+import { type Reader, readInNode } from "./readers.ts";
+import { type Ports, uncontained } from "./recipe-text.ts";
+import { Stage } from "./stage.ts";
 
 /** This is shorter than any proxy's timeout for an idle stream, so that a timeout cannot make a test pass. */
 const PATIENCE = { timeout: 40_000, interval: 100 };

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readText } from "../../tidy/source.js";
+import { readText } from "../../tidy/source.ts";
 
 export interface ProxyKind {
   readonly program: string;

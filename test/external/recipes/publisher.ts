@@ -1,5 +1,5 @@
 /** Publishes numbers to a topic over HTTP, one after the other at a steady pace. */
-import { delay } from "../../../load/lib/support.js";
+import { delay } from "../../../load/lib/support.ts";
 
 const PACE_MS = 50;
 const ANSWER_TIMEOUT_MS = 15_000;

@@ -1,9 +1,9 @@
 /** Runs every proxy in front of the same nodes. A proxy that cannot start fails only its own tests. */
 import { join } from "node:path";
 import type { TestContext } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { Front, type FrontOptions, NotInstalled } from "./front.js";
-import { PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { Front, type FrontOptions, NotInstalled } from "./front.ts";
+import { PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.ts";
 
 /** A running proxy, or the error from its start. */
 type Place = Front | Error;

@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { PROXY_NAMES, type ProxyName } from "./proxies.js";
-import { Stage } from "./stage.js";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { PROXY_NAMES, type ProxyName } from "./proxies.ts";
+import { Stage } from "./stage.ts";
 
 /** The log files of the proxies that log requests. */
 const LOGS: Partial<Record<ProxyName, string>> = { nginx: "access.log", apache: "jangada.log" };

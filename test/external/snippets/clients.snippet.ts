@@ -2,10 +2,10 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { expect, it, vi } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { launchBrowser, servePage } from "../browser/support.js";
-import { scratch, shell } from "./shell.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { launchBrowser, servePage } from "../browser/support.ts";
+import { scratch, shell } from "./shell.ts";
 
 const PROGRAMS = ["Python", "Go", "Rust", "Java", "C", "Node-RED"];
 const WEB_PAGE = "A web page";

@@ -2,7 +2,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Target } from "../target.js";
+import type { Target } from "../target.ts";
 
 const mark = join(tmpdir(), "died");
 

@@ -1,5 +1,5 @@
 /** A planted bug: an input that starts with "die" kills the process every time. */
-import type { Target } from "../target.js";
+import type { Target } from "../target.ts";
 
 export const target: Target = {
   name: "fatal",

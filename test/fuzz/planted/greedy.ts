@@ -1,5 +1,5 @@
 /** A planted bug: the decoder trusts a four-byte length, and allocates that much. */
-import type { Target } from "../target.js";
+import type { Target } from "../target.ts";
 
 const FREE_BYTES = 1024;
 

@@ -1,5 +1,5 @@
 /** A planted bug: an input that starts with "loop" causes an infinite loop. */
-import type { Target } from "../target.js";
+import type { Target } from "../target.ts";
 
 export const target: Target = {
   name: "hang",

@@ -4,17 +4,17 @@
  * start.
  */
 
-import { FatalError } from "../../../src/base/errors.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
-import { goldenCases } from "../golden.js";
-import { PRESENCE_COMMANDS, PRESENCE_WORDS, presentMachine } from "../present-machine.js";
-import { must, said, type Target } from "../target.js";
-import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
+import { FatalError } from "../../../src/base/errors.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.ts";
+import { goldenCases } from "../golden.ts";
+import { PRESENCE_COMMANDS, PRESENCE_WORDS, presentMachine } from "../present-machine.ts";
+import { must, said, type Target } from "../target.ts";
+import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.ts";
 
 const CODES: ReadonlySet<string> = new Set(["invalid_command", "command_version"]);
 

@@ -3,21 +3,21 @@
  * line, then headers, an empty line and the body. Only errors with a code may be thrown, and accepted values must be valid.
  */
 import { isDeepStrictEqual } from "node:util";
-import { JangadaError } from "../../../src/base/errors.js";
-import { isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.js";
-import { splitLines } from "../../../src/protocols/http/message/ndjson.js";
-import { propertiesOf, propertyHeaders } from "../../../src/protocols/http/message/properties.js";
-import { publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
-import { preferredType } from "../../../src/protocols/http/request/accept.js";
-import { keyOfCursor, pageQuery, Query, queryOf } from "../../../src/protocols/http/request/query.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.ts";
+import { splitLines } from "../../../src/protocols/http/message/ndjson.ts";
+import { propertiesOf, propertyHeaders } from "../../../src/protocols/http/message/properties.ts";
+import { publishTargetOf } from "../../../src/protocols/http/publish/publish-target.ts";
+import { preferredType } from "../../../src/protocols/http/request/accept.ts";
+import { keyOfCursor, pageQuery, Query, queryOf } from "../../../src/protocols/http/request/query.ts";
 import {
   topicFilterOf,
   topicNameOf,
   withTopicInPath,
-} from "../../../src/protocols/http/request/topic-path.js";
-import { EventIds } from "../../../src/replica/reading/event-id.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import { must, type Target } from "../target.js";
+} from "../../../src/protocols/http/request/topic-path.ts";
+import { EventIds } from "../../../src/replica/reading/event-id.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import { must, type Target } from "../target.ts";
 
 const HEAD = 1_000;
 const LINES_MAX = 20;

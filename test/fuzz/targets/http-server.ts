@@ -2,8 +2,8 @@
  * Fuzzes the HTTP server with a client's raw bytes. The first byte sets the chunk size. Every response must be HTTP and not a 500,
  * no error may be logged, and no connection may remain after the client disconnects.
  */
-import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.js";
-import { must, type Target } from "../target.js";
+import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.ts";
+import { must, type Target } from "../target.ts";
 
 const TURNS = 6;
 const STATUS = /(?:^|\r\n|\})HTTP\/1\.1 (\d{3}) /g;

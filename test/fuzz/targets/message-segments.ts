@@ -4,16 +4,16 @@
  * valid checksums must give readable messages, or an error with a code.
  */
 import { crc32 } from "node:zlib";
-import { FatalError } from "../../../src/base/errors.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
+import { FatalError } from "../../../src/base/errors.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
 import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../../../src/store/messages/format/segment-format.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+} from "../../../src/store/messages/format/segment-format.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -23,9 +23,9 @@ import {
   Stream,
   show,
   topicOf,
-} from "../../unit/contracts/message-store.stream.js";
-import { damaged } from "../damage.js";
-import { must, type Target } from "../target.js";
+} from "../../unit/contracts/message-store.stream.ts";
+import { damaged } from "../damage.ts";
+import { must, type Target } from "../target.ts";
 
 const DIR = "/d";
 const SEGMENT = `${DIR}/messages/000000000001.seg`;

@@ -7,15 +7,15 @@ import {
   connectPacket as connect4,
   publishPacket,
   subscribePacket,
-} from "../../integration/mqtt/support/raw-client.js";
+} from "../../integration/mqtt/support/raw-client.ts";
 import {
   connectPacket as connect5,
   KEPT,
   subscribePacket as subscribe5,
-} from "../../integration/mqtt/support/v5.js";
-import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
-import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.js";
-import { must, type Target } from "../target.js";
+} from "../../integration/mqtt/support/v5.ts";
+import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.ts";
+import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.ts";
+import { must, type Target } from "../target.ts";
 
 const CONNACK = 2;
 const PUBLISH = 3;

@@ -3,20 +3,20 @@
  * the same packets, only `PacketRefused` may be thrown, and accepted properties must be readable by later stages.
  */
 import { isDeepStrictEqual } from "node:util";
-import { decodeConnect, readLevel } from "../../../src/protocols/mqtt/packets/connect.js";
-import { checkHeader, checkLength } from "../../../src/protocols/mqtt/packets/fixed-header.js";
-import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
-import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
-import { readPublish } from "../../../src/protocols/mqtt/packets/publish.js";
-import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
+import { decodeConnect, readLevel } from "../../../src/protocols/mqtt/packets/connect.ts";
+import { checkHeader, checkLength } from "../../../src/protocols/mqtt/packets/fixed-header.ts";
+import { Framer } from "../../../src/protocols/mqtt/packets/framer.ts";
+import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.ts";
+import { readPublish } from "../../../src/protocols/mqtt/packets/publish.ts";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.ts";
 import {
   buildMessageProperties,
   type MessageProperties,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { decodeSimple } from "../../integration/mqtt/support/decode-simple.js";
-import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
-import { must, type Target } from "../target.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { decodeSimple } from "../../integration/mqtt/support/decode-simple.ts";
+import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.ts";
+import { must, type Target } from "../target.ts";
 
 type Level = 4 | 5;
 

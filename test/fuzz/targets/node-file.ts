@@ -1,7 +1,7 @@
 /** Fuzzes the parser of node.json. It must return a complete node identity that survives re-encoding, or a known error code. */
-import { FatalError } from "../../../src/base/errors.js";
-import { encodeIdentity, newIdentity, parseIdentity } from "../../../src/replica/directory/node-identity.js";
-import { must, type Target } from "../target.js";
+import { FatalError } from "../../../src/base/errors.ts";
+import { encodeIdentity, newIdentity, parseIdentity } from "../../../src/replica/directory/node-identity.ts";
+import { must, type Target } from "../target.ts";
 
 const CODES: ReadonlySet<string> = new Set(["store_corrupt", "data_version"]);
 const TICKET = { clusterId: "c", members: [{ id: "1", peer: "127.0.0.1:7001", role: "learner" }] };

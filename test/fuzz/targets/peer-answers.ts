@@ -3,23 +3,23 @@
  * A read must never complete at an invalid index, and a reported leader must be a valid node id.
  */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/base/types.js";
-import { Calls } from "../../../cluster/calls.js";
-import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
-import { MemberChanges } from "../../../cluster/member-changes.js";
-import { MemberReports } from "../../../cluster/member-reports.js";
-import { RaftMembership } from "../../../cluster/membership.js";
-import { Reads } from "../../../cluster/reads.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/base/types.ts";
+import { Calls } from "../../../cluster/calls.ts";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.ts";
+import { MemberChanges } from "../../../cluster/member-changes.ts";
+import { MemberReports } from "../../../cluster/member-reports.ts";
+import { RaftMembership } from "../../../cluster/membership.ts";
+import { Reads } from "../../../cluster/reads.ts";
 import {
   decodeFrame,
   encodeFrame,
   FrameDecoder,
   parseFrameJson,
-} from "../../../cluster/transport/frame-codec.js";
-import type { CallParams, ResponseFrame } from "../../../cluster/transport/transport.js";
-import { WallClocks } from "../../../cluster/wall-clocks.js";
-import { must, type Target } from "../target.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import type { CallParams, ResponseFrame } from "../../../cluster/transport/transport.ts";
+import { WallClocks } from "../../../cluster/wall-clocks.ts";
+import { must, type Target } from "../target.ts";
 
 const ANSWERS_MAX = 8;
 const TIMERS_MAX = 2_000;

@@ -3,21 +3,21 @@
  * proposed change must have a valid node id, and must be applicable.
  */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, isNodeId, type MembershipChange } from "../../../cluster/base/types.js";
-import { Calls } from "../../../cluster/calls.js";
-import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
-import { MemberChanges } from "../../../cluster/member-changes.js";
-import { MemberReports } from "../../../cluster/member-reports.js";
-import { RaftMembership, rosterAfter } from "../../../cluster/membership.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE, isNodeId, type MembershipChange } from "../../../cluster/base/types.ts";
+import { Calls } from "../../../cluster/calls.ts";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.ts";
+import { MemberChanges } from "../../../cluster/member-changes.ts";
+import { MemberReports } from "../../../cluster/member-reports.ts";
+import { RaftMembership, rosterAfter } from "../../../cluster/membership.ts";
 import {
   decodeFrame,
   encodeFrame,
   FrameDecoder,
   parseFrameJson,
-} from "../../../cluster/transport/frame-codec.js";
-import type { PeerFrame, ResponseFrame } from "../../../cluster/transport/transport.js";
-import { must, type Target } from "../target.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import type { PeerFrame, ResponseFrame } from "../../../cluster/transport/transport.ts";
+import { must, type Target } from "../target.ts";
 
 const CALLS_MAX = 8;
 const TURNS_MAX = 60;

@@ -4,9 +4,9 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EntryKind, isNodeId, type PeerMessage } from "../../../cluster/base/types.js";
-import { changeOf } from "../../../cluster/log/change-data.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EntryKind, isNodeId, type PeerMessage } from "../../../cluster/base/types.ts";
+import { changeOf } from "../../../cluster/log/change-data.ts";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -15,9 +15,9 @@ import {
   FrameDecoder,
   HANDSHAKE_BODY_BYTES_MAX,
   WireKind,
-} from "../../../cluster/transport/frame-codec.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { must, said, type Target } from "../target.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
+import { must, said, type Target } from "../target.ts";
 
 const HEADER_BYTES = 8;
 

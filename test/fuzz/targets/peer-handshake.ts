@@ -3,13 +3,13 @@
  * and no peer may be admitted or trusted without a valid proof.
  */
 import { createHmac } from "node:crypto";
-import { ClusterError } from "../../../cluster/base/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
 import {
   AcceptorHandshake,
   DialerHandshake,
   type HandshakeSelf,
-} from "../../../cluster/transport/handshake.js";
-import { must, type Target } from "../target.js";
+} from "../../../cluster/transport/handshake.ts";
+import { must, type Target } from "../target.ts";
 
 const SECRET = Buffer.from("a secret of the cluster");
 const MAC_BYTES = 32;

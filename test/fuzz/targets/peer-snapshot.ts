@@ -4,20 +4,20 @@
  * once, with well-formed error codes.
  */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
-import { Calls } from "../../../cluster/calls.js";
-import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
-import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import { parseFrameJson } from "../../../cluster/transport/frame-codec.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.ts";
+import { Calls } from "../../../cluster/calls.ts";
+import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.ts";
+import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.ts";
+import { parseFrameJson } from "../../../cluster/transport/frame-codec.ts";
 import type {
   CallParams,
   PeerFrame,
   RequestFrame,
   ResponseFrame,
-} from "../../../cluster/transport/transport.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
-import { must, type Target } from "../target.js";
+} from "../../../cluster/transport/transport.ts";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
+import { must, type Target } from "../target.ts";
 
 const META: SnapshotMeta = { index: 50, term: 2, confState: { ...EMPTY_CONF_STATE, voters: ["1", "2"] } };
 const OFFER: PeerMessage = {

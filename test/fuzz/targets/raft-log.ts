@@ -4,19 +4,19 @@
  * checksums and end mark must give an error with a code, or be readable and appendable.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../../cluster/base/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
 import {
   EMPTY_CONF_STATE,
   EntryKind,
   type RaftEntry,
   type SnapshotMeta,
-} from "../../../cluster/base/types.js";
-import { END_MARK_NAME } from "../../../cluster/log/end-mark.js";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { damaged } from "../damage.js";
-import { must, type Target } from "../target.js";
+} from "../../../cluster/base/types.ts";
+import { END_MARK_NAME } from "../../../cluster/log/end-mark.ts";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { damaged } from "../damage.ts";
+import { must, type Target } from "../target.ts";
 
 const DIR = "/log";
 const SEGMENT_BYTES = 4096;

@@ -4,15 +4,15 @@
  * snapshot's directory.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, type SnapshotMeta } from "../../../cluster/base/types.js";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { parseJson } from "../../../cluster/log/snapshot-meta.js";
-import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { damaged } from "../damage.js";
-import { must, type Target } from "../target.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE, type SnapshotMeta } from "../../../cluster/base/types.ts";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { parseJson } from "../../../cluster/log/snapshot-meta.ts";
+import type { SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { damaged } from "../damage.ts";
+import { must, type Target } from "../target.ts";
 
 const DIR = "/snapshots";
 /** The errors allowed for a corrupted snapshot. "Newer format" is not one, because a checksum protects the format version. */

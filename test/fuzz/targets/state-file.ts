@@ -3,18 +3,18 @@
  * thrown. A state that loads must support hashing, further commands and queries.
  */
 
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import { FatalError } from "../../../src/base/errors.js";
-import { readStateFile, STATE_FILE } from "../../../src/replica/applying/state-file.js";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
-import { sessionCounts, sharedCounts } from "../../support/counts.js";
-import { ACCESS_WORDS, closedRecords, REVOCATION, recordsIn } from "../closed-machine.js";
-import { goldenCases } from "../golden.js";
-import { presentMachine } from "../present-machine.js";
-import { must, type Target } from "../target.js";
-import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import type { SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import { FatalError } from "../../../src/base/errors.ts";
+import { readStateFile, STATE_FILE } from "../../../src/replica/applying/state-file.ts";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
+import { sessionCounts, sharedCounts } from "../../support/counts.ts";
+import { ACCESS_WORDS, closedRecords, REVOCATION, recordsIn } from "../closed-machine.ts";
+import { goldenCases } from "../golden.ts";
+import { presentMachine } from "../present-machine.ts";
+import { must, type Target } from "../target.ts";
+import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.ts";
 
 const CODES: ReadonlySet<string> = new Set(["snapshot_corrupt", "store_corrupt", "store_version"]);
 const GOLDEN = ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"];

@@ -6,11 +6,11 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { FatalError } from "../../../src/base/errors.js";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import type { StateStoreChange } from "../../../src/store/state/state-store.js";
-import { damaged } from "../damage.js";
-import { must, type Target } from "../target.js";
+import { FatalError } from "../../../src/base/errors.ts";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
+import type { StateStoreChange } from "../../../src/store/state/state-store.ts";
+import { damaged } from "../damage.ts";
+import { must, type Target } from "../target.ts";
 
 const FILES = ["data.mdb", "summed"] as const;
 

@@ -5,15 +5,15 @@
  */
 
 import { crc32 } from "node:zlib";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { FatalError } from "../../../src/base/errors.js";
-import { ROW_BYTES } from "../../../src/store/messages/format/block.js";
-import { GrowingIndex } from "../../../src/store/messages/format/segment-index.js";
-import { encodeSidecar, SIDECAR_HEADER_BYTES } from "../../../src/store/messages/format/sidecar.js";
-import { decodeTrims, encodeTrims } from "../../../src/store/messages/format/trims.js";
-import { SealedIndex } from "../../../src/store/messages/segments/sealed-index.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { must, type Target } from "../target.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { FatalError } from "../../../src/base/errors.ts";
+import { ROW_BYTES } from "../../../src/store/messages/format/block.ts";
+import { GrowingIndex } from "../../../src/store/messages/format/segment-index.ts";
+import { encodeSidecar, SIDECAR_HEADER_BYTES } from "../../../src/store/messages/format/sidecar.ts";
+import { decodeTrims, encodeTrims } from "../../../src/store/messages/format/trims.ts";
+import { SealedIndex } from "../../../src/store/messages/segments/sealed-index.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { must, type Target } from "../target.ts";
 
 const PATH = "/d/000000000001.idx";
 /** The number of queries per index is limited, because a forged index may claim more topics than it holds. */

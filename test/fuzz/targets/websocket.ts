@@ -7,11 +7,11 @@ import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { WebSocketServer } from "ws";
-import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.js";
-import { connectPacket, publishPacket, subscribePacket } from "../../integration/mqtt/support/raw-client.js";
-import { serverFrames } from "../../support/websocket-frames.js";
-import { FuzzSocket, leave, turnOfLoop } from "../servers.js";
-import { must, type Target } from "../target.js";
+import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.ts";
+import { connectPacket, publishPacket, subscribePacket } from "../../integration/mqtt/support/raw-client.ts";
+import { serverFrames } from "../../support/websocket-frames.ts";
+import { FuzzSocket, leave, turnOfLoop } from "../servers.ts";
+import { must, type Target } from "../target.ts";
 
 const TURNS = 3;
 /** The WebSocket close codes that must never be sent (RFC 6455, 7.4.1). */

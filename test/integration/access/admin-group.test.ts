@@ -3,13 +3,13 @@ import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { RSA } from "../../unit/security/provider.js";
-import { jangada } from "../cli/in-process.js";
-import { Admin } from "../clients/closed-node.js";
+import { quoted } from "../../../common/format.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { RSA } from "../../unit/security/provider.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Admin } from "../clients/closed-node.ts";
 import {
   clientAt,
   edgeOf,
@@ -18,8 +18,8 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edges/stage.js";
-import { ask, type Headers } from "../http/access/closed-host.js";
+} from "../edges/stage.ts";
+import { ask, type Headers } from "../http/access/closed-host.ts";
 
 const PLAIN = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], groupsClaim: "groups" };
 const bearer = async (claims: object) => ({ authorization: `Bearer ${await RSA.sign(claims)}` });

@@ -1,9 +1,9 @@
 /** Tests that nobody becomes an administrator by accident, and that the last one does not leave by accident. */
 import { expect, test } from "vitest";
-import { jangada } from "../cli/in-process.js";
-import { started } from "../edges/stage.js";
-import { as, ask, closedHost, openHost, PASSWORD } from "../http/access/closed-host.js";
-import { bearer, openShop, signed } from "./revocation-stage.js";
+import { jangada } from "../cli/in-process.ts";
+import { started } from "../edges/stage.ts";
+import { as, ask, closedHost, openHost, PASSWORD } from "../http/access/closed-host.ts";
+import { bearer, openShop, signed } from "./revocation-stage.ts";
 
 test("a first user that is a device is no administrator, and the command says how to get one", async () => {
   const node = await started();

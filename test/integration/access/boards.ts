@@ -1,10 +1,10 @@
 /** Tokens with the permissions for many boards, and a check of the table of sizes in docs/reference/identity-providers.md. */
 import { randomUUID } from "node:crypto";
 import { expect } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { RSA } from "../../unit/security/provider.js";
-import { Admin } from "../clients/closed-node.js";
-import { type Logged, started } from "../edges/stage.js";
+import { readText } from "../../tidy/source.ts";
+import { RSA } from "../../unit/security/provider.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { type Logged, started } from "../edges/stage.ts";
 
 export const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 

@@ -1,7 +1,7 @@
 /** Tests that revoking tokens works, or says why not, with an issuer whose clock or claims are unusual. */
 import { expect, test } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { jangada } from "../cli/in-process.js";
+import { eventually } from "../../support/eventually.ts";
+import { jangada } from "../cli/in-process.ts";
 import {
   clientAt,
   edgeOf,
@@ -10,9 +10,9 @@ import {
   secretFile,
   started,
   threeMembers,
-} from "../edges/stage.js";
-import { dismissal, NOT_AUTHORIZED } from "./login-stage.js";
-import { adminOf, openShop, REVOKED, signed, verdict } from "./revocation-stage.js";
+} from "../edges/stage.ts";
+import { dismissal, NOT_AUTHORIZED } from "./login-stage.ts";
+import { adminOf, openShop, REVOKED, signed, verdict } from "./revocation-stage.ts";
 
 const LONG = { timeout: 60_000 };
 

@@ -1,16 +1,16 @@
 /** Tests that a user who takes as much as possible of a shared resource, such as memory, does not block other users. */
 import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { noise } from "../../../load/lib/noise.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { Api, payloadsOf, receiptsOf } from "../consumers/api.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
+import { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { noise } from "../../../load/lib/noise.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Api, payloadsOf, receiptsOf } from "../consumers/api.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
 
 type Users = Record<"root" | "greedy" | "billing", Api>;
 

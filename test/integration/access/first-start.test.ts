@@ -3,11 +3,11 @@ import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { startNode } from "../../../src/node/node.js";
-import { readLocalSecret } from "../../../src/services/security/local-secret.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { startNode } from "../../../src/node/node.ts";
+import { readLocalSecret } from "../../../src/services/security/local-secret.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 function newDirectory(): string {
   const directory = testDirectory("first-start");

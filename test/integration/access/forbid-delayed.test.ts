@@ -2,14 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { jangada } from "../cli/in-process.js";
-import { KEY } from "../clients/closed-node.js";
-import { clientAt, edgeOf, post, secretFile, started } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { NOT_AUTHORIZED } from "./login-stage.js";
-import { bearer, openShop, signed } from "./revocation-stage.js";
+import { quoted } from "../../../common/format.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { jangada } from "../cli/in-process.ts";
+import { KEY } from "../clients/closed-node.ts";
+import { clientAt, edgeOf, post, secretFile, started } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { NOT_AUTHORIZED } from "./login-stage.ts";
+import { bearer, openShop, signed } from "./revocation-stage.ts";
 
 const PUBLISH = "POST /topic/messages?topic=rooms/card";
 const NDJSON = { "content-type": "application/x-ndjson" };

@@ -1,11 +1,11 @@
 /** Tests grants such as `read,write:rooms/7` on real nodes, and the sizes that docs/reference/identity-providers.md gives. */
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
-import { RSA } from "../../unit/security/provider.js";
-import { asLocalAdministrator, clientAt, post, streamAt, subscribed } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { asObjects, bearer, boards, expectDocumentedFit, nodeWithIssuer, tokenWith } from "./boards.js";
-import { ANA, basic, NOT_AUTHORIZED, withFunction } from "./login-stage.js";
+import { RSA } from "../../unit/security/provider.ts";
+import { asLocalAdministrator, clientAt, post, streamAt, subscribed } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { asObjects, bearer, boards, expectDocumentedFit, nodeWithIssuer, tokenWith } from "./boards.ts";
+import { ANA, basic, NOT_AUTHORIZED, withFunction } from "./login-stage.ts";
 
 const SESSION = { clientId: "phone", clean: false, properties: { sessionExpiryInterval: 600 } };
 

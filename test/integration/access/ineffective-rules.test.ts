@@ -1,11 +1,11 @@
 /** Tests that a rule without effect is refused or gets a warning, and that `access why` tells what applies. */
 import { expect, test } from "vitest";
-import { jangada } from "../cli/in-process.js";
-import { clientAt, started } from "../edges/stage.js";
-import { closedHost } from "../http/access/closed-host.js";
-import { certify, root } from "../tls/certificates.js";
-import { device, stage } from "../tls/revocation/stage.js";
-import { bearer, openShop, signed } from "./revocation-stage.js";
+import { jangada } from "../cli/in-process.ts";
+import { clientAt, started } from "../edges/stage.ts";
+import { closedHost } from "../http/access/closed-host.ts";
+import { certify, root } from "../tls/certificates.ts";
+import { device, stage } from "../tls/revocation/stage.ts";
+import { bearer, openShop, signed } from "./revocation-stage.ts";
 
 test.each([
   ["deny", "ann", "$share/g/devices/#", "leave out $share/NAME/"],

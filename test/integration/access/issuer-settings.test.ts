@@ -3,14 +3,14 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import { collisionsOf } from "../../../src/services/security/issuer-collisions.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { jangada } from "../cli/in-process.js";
-import { started } from "../edges/stage.js";
-import { bearer, closedHost, ISSUER } from "../http/access/closed-host.js";
-import { openShop, SHOP, signed, verdict } from "./revocation-stage.js";
+import { quoted } from "../../../common/format.ts";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
+import { collisionsOf } from "../../../src/services/security/issuer-collisions.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { jangada } from "../cli/in-process.ts";
+import { started } from "../edges/stage.ts";
+import { bearer, closedHost, ISSUER } from "../http/access/closed-host.ts";
+import { openShop, SHOP, signed, verdict } from "./revocation-stage.ts";
 
 test("`issuer set` changes only the named settings, and keeps the keys", async () => {
   const node = await started();

@@ -1,10 +1,10 @@
 /** Tests on real nodes what a block, a new password and the command for a leaked password keep and stop. */
 import type { IClientOptions } from "mqtt";
 import { expect, test } from "vitest";
-import { jangada } from "../cli/in-process.js";
-import { clientAt, type Settings, started } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { adminOf } from "./revocation-stage.js";
+import { jangada } from "../cli/in-process.ts";
+import { clientAt, type Settings, started } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { adminOf } from "./revocation-stage.ts";
 
 const SESSION = { protocolVersion: 5, clientId: "shop", username: "shop", clean: false } as const;
 

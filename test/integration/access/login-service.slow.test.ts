@@ -1,7 +1,7 @@
 /** Tests logins that an outside service checks: either a host program's `authenticate` function, or the server at `--login-url`. */
 import { describe, expect, it } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import type { Authenticate } from "../../../src/services/security/login-question.js";
+import { freePort } from "../../../load/lib/support.ts";
+import type { Authenticate } from "../../../src/services/security/login-question.ts";
 import {
   asLocalAdministrator,
   clientAt,
@@ -11,9 +11,9 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edges/stage.js";
-import { root } from "../tls/certificates.js";
-import { mqttAt } from "../tls/support.js";
+} from "../edges/stage.ts";
+import { root } from "../tls/certificates.ts";
+import { mqttAt } from "../tls/support.ts";
 import {
   ANA,
   answerTo,
@@ -31,7 +31,7 @@ import {
   UNAVAILABLE,
   usual,
   withFunction,
-} from "./login-stage.js";
+} from "./login-stage.ts";
 
 describe("an authenticate function", () => {
   it("turns authentication on, and the permissions that it returns apply to every protocol", async () => {

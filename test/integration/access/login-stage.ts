@@ -6,10 +6,10 @@ import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
-import type { Authenticate, LoginQuestion } from "../../../src/services/security/login-question.js";
-import { basicAuth, sendJson } from "../../support/http-calls.js";
-import { asLocalAdministrator, clientAt, type Logged, started } from "../edges/stage.js";
-import { server as certified, middle } from "../tls/certificates.js";
+import type { Authenticate, LoginQuestion } from "../../../src/services/security/login-question.ts";
+import { basicAuth, sendJson } from "../../support/http-calls.ts";
+import { asLocalAdministrator, clientAt, type Logged, started } from "../edges/stage.ts";
+import { server as certified, middle } from "../tls/certificates.ts";
 
 export const PASSWORD = "k7Zq9xW2";
 export const [BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE] = [0x86, 0x87, 0x88];

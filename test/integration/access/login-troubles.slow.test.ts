@@ -5,8 +5,8 @@ import { setTimeout as delay } from "node:timers/promises";
 import { SignJWT } from "jose";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { givenBounds } from "../../../src/base/runtime/given-memory.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { givenBounds } from "../../../src/base/runtime/given-memory.ts";
 import {
   clientAt,
   edgeOf,
@@ -16,7 +16,7 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edges/stage.js";
+} from "../edges/stage.ts";
 import {
   ANA,
   answerTo,
@@ -31,7 +31,7 @@ import {
   UNAVAILABLE,
   usual,
   withFunction,
-} from "./login-stage.js";
+} from "./login-stage.ts";
 
 /** Sends CONNECT and the packets at once, without waiting for CONNACK. */
 function hasty(node: Logged, fields: object, ...packets: Packet[]) {

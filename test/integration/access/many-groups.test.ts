@@ -2,11 +2,11 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { connect } from "mqtt";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { RSA } from "../../unit/security/provider.js";
-import { Admin } from "../clients/closed-node.js";
-import { ask, type Headers } from "../http/access/closed-host.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
+import { eventually } from "../../support/eventually.ts";
+import { RSA } from "../../unit/security/provider.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { ask, type Headers } from "../http/access/closed-host.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
 
 const { node, close } = await startTlsNode();
 afterAll(close);

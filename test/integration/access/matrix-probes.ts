@@ -5,7 +5,7 @@
  */
 import type { IClientOptions } from "mqtt";
 import { expect } from "vitest";
-import { StreamClient } from "../../support/stream-client.js";
+import { StreamClient } from "../../support/stream-client.ts";
 import {
   ask,
   Device,
@@ -16,8 +16,8 @@ import {
   type Stage,
   type Transport,
   urlOf,
-} from "./matrix-stage.js";
-import type { Act } from "./matrix-table.js";
+} from "./matrix-stage.ts";
+import type { Act } from "./matrix-table.ts";
 
 export interface Cell {
   readonly stage: Stage;

@@ -4,12 +4,12 @@ import { readFileSync } from "node:fs";
 import { connect, type IClientOptions, type MqttClient, type Packet } from "mqtt";
 import { Agent, fetch as undiciFetch } from "undici";
 import { expect, vi } from "vitest";
-import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { Address } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { Address } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 export interface Ports {
   readonly http: Address;

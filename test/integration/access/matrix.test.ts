@@ -5,12 +5,12 @@ import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { generate } from "mqtt-packet";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { makeCertificate, tlsFlags } from "../../../load/lib/tls.js";
-import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
-import { sample } from "../../support/effort.js";
-import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
-import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.js";
-import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES } from "./matrix-table.js";
+import { makeCertificate, tlsFlags } from "../../../load/lib/tls.ts";
+import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.ts";
+import { sample } from "../../support/effort.ts";
+import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.ts";
+import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.ts";
+import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES } from "./matrix-table.ts";
 
 const CLIENTS = [...BEFORE.keys()];
 const NODES = [1, 2];

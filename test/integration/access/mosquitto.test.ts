@@ -5,12 +5,12 @@ import { userInfo } from "node:os";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { accepts, freePort, waitUntil } from "../../../load/lib/support.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 const USERS = ["ana", "zoë b", "dev-1", "dev-2", "audit", "site/7"];
 const ACL = `# Without a name

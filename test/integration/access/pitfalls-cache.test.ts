@@ -1,8 +1,8 @@
 /** Tests that the cache of permission checks always gives the same result as an uncached check, even for names that look alike. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
+import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { AccessRules } from "../../../src/base/access/rules.ts";
 
 /** Names that collide when they are concatenated, or differ only in case. */
 const USERS = ["a", "A", "a:b", "ab"];

@@ -1,9 +1,9 @@
 /** Tests on three real nodes that Jangada avoids the access control bugs of other brokers. The last two tests break the cluster. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import type { Account } from "../../../load/lib/accounts.js";
-import { readLocalSecret } from "../../../src/services/security/local-secret.js";
-import { ask, Device, NOT_AUTHORIZED, PATIENT, type Ports, Stage, tokenOf, urlOf } from "./matrix-stage.js";
+import type { Account } from "../../../load/lib/accounts.ts";
+import { readLocalSecret } from "../../../src/services/security/local-secret.ts";
+import { ask, Device, NOT_AUTHORIZED, PATIENT, type Ports, Stage, tokenOf, urlOf } from "./matrix-stage.ts";
 
 let stage: Stage;
 const node = (id: number): Ports => stage.cluster.node(id);

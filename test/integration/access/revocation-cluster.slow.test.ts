@@ -1,8 +1,8 @@
 /** Tests on three members and an edge that a revocation ends everything that came from the token. */
 import { once } from "node:events";
 import { expect, test } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 import {
   clientAt,
   edgeOf,
@@ -12,11 +12,11 @@ import {
   streamAt,
   subscribed,
   threeMembers,
-} from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { mqttAt } from "../tls/support.js";
-import { BAD_LOGIN, connack, dismissal, NOT_AUTHORIZED } from "./login-stage.js";
-import { bearer, openShop, REVOKED, signed, verdict } from "./revocation-stage.js";
+} from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { mqttAt } from "../tls/support.ts";
+import { BAD_LOGIN, connack, dismissal, NOT_AUTHORIZED } from "./login-stage.ts";
+import { bearer, openShop, REVOKED, signed, verdict } from "./revocation-stage.ts";
 
 const LONG = { timeout: 60_000 };
 const PATIENT = { timeout: 15_000 };

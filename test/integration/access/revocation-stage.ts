@@ -1,11 +1,11 @@
 /** Sets up nodes that trust the issuer "shop", for the tests of token revocation. */
 import { randomUUID } from "node:crypto";
 import { expect } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { KEY, tokenOf } from "../clients/closed-node.js";
-import { asLocalAdministrator } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { KEY, tokenOf } from "../clients/closed-node.ts";
+import { asLocalAdministrator } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
 
 export const SHOP = { audience: "jangada", algorithms: ["HS256"], keys: [KEY], groupsClaim: "groups" };
 

@@ -2,15 +2,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { quoted } from "../../../common/format.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { jangada } from "../cli/in-process.js";
-import { tokenOf } from "../clients/closed-node.js";
-import { clientAt, type Logged, post, type Settings, started } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { adminOf, bearer, openShop, REVOKED, signed, verdict } from "./revocation-stage.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { quoted } from "../../../common/format.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { jangada } from "../cli/in-process.ts";
+import { tokenOf } from "../clients/closed-node.ts";
+import { clientAt, type Logged, post, type Settings, started } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { adminOf, bearer, openShop, REVOKED, signed, verdict } from "./revocation-stage.ts";
 
 const LONG = { timeout: 30_000 };
 const PATIENT = { timeout: 15_000 };

@@ -1,9 +1,9 @@
 /** Tests a full table of revocations, with the limit lowered to two. */
 import { expect, test, vi } from "vitest";
-import { started } from "../edges/stage.js";
-import { openShop, REVOKED, signed, verdict } from "./revocation-stage.js";
+import { started } from "../edges/stage.ts";
+import { openShop, REVOKED, signed, verdict } from "./revocation-stage.ts";
 
-vi.mock(import("../../../src/base/limits/limits.js"), async (original) => {
+vi.mock(import("../../../src/base/limits/limits.ts"), async (original) => {
   const real = await original();
   return { ...real, limits: Object.defineProperty({ ...real.limits }, "revocationsMax", { value: 2 }) };
 });

@@ -2,13 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { quoted } from "../../../common/format.js";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { testDirectory } from "../../support/cleanup.js";
-import type { TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { clientAt, started } from "../edges/stage.js";
-import { as, ask, bearer, closedHost, HASH, ISSUER, limit } from "../http/access/closed-host.js";
+import { quoted } from "../../../common/format.ts";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { clientAt, started } from "../edges/stage.ts";
+import { as, ask, bearer, closedHost, HASH, ISSUER, limit } from "../http/access/closed-host.ts";
 
 const TRUSTED: AccessChange = { op: "set-issuer", name: "idp", settings: JSON.stringify(ISSUER) };
 

@@ -2,12 +2,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { RSA } from "../../unit/security/provider.js";
-import { jangada } from "../cli/in-process.js";
-import { Admin } from "../clients/closed-node.js";
+import { quoted } from "../../../common/format.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { RSA } from "../../unit/security/provider.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Admin } from "../clients/closed-node.ts";
 import {
   asLocalAdministrator,
   clientAt,
@@ -19,9 +19,9 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edges/stage.js";
-import { ask, type Headers } from "../http/access/closed-host.js";
-import { BAD_LOGIN, connack, NOT_AUTHORIZED } from "./login-stage.js";
+} from "../edges/stage.ts";
+import { ask, type Headers } from "../http/access/closed-host.ts";
+import { BAD_LOGIN, connack, NOT_AUTHORIZED } from "./login-stage.ts";
 
 const ISSUER = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], grantsClaim: "grants" };
 

@@ -2,9 +2,9 @@
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { generate } from "mqtt-packet";
 import { expect, onTestFinished, test } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
 import {
   asLocalAdministrator,
   clientAt,
@@ -14,8 +14,8 @@ import {
   secretFile,
   started,
   subscribed,
-} from "../edges/stage.js";
-import { adminOf, signed } from "./revocation-stage.js";
+} from "../edges/stage.ts";
+import { adminOf, signed } from "./revocation-stage.ts";
 
 const WILL = { topic: "wills/ana", payload: Buffer.from("gone"), qos: 1, retain: false } as const;
 const PERSISTENT = { clean: false, clientId: "ana", properties: { sessionExpiryInterval: 600 } };

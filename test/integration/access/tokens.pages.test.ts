@@ -4,11 +4,11 @@ import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { findProgram, repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { commandsIn } from "../docs/doc-commands.js";
+import { findProgram, repositoryRoot } from "../../../load/lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn } from "../docs/doc-commands.ts";
 
 it("the commands of docs/security/tokens.md work as they are written", async ({ skip, onTestFinished }) => {
   if (findProgram("openssl") === null) skip("openssl is not installed here");

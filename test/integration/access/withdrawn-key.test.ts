@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { EC, RSA, startProvider } from "../../unit/security/provider.js";
-import { Admin } from "../clients/closed-node.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
+import { eventually } from "../../support/eventually.ts";
+import { EC, RSA, startProvider } from "../../unit/security/provider.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
 
 test("removing a key from the JWKS disconnects only the clients whose tokens were signed with that key", async () => {
   const { node, close } = await startTlsNode();

@@ -1,8 +1,8 @@
 /** Tests the backup file format against a stored reference backup, and checks that every kind of damage is detected. */
 import { Readable } from "node:stream";
 import { expect, it } from "vitest";
-import { BackupReader, BackupWriter } from "../../../src/services/backup/backup-file.js";
-import { readGolden } from "../../unit/golden/read-golden.js";
+import { BackupReader, BackupWriter } from "../../../src/services/backup/backup-file.ts";
+import { readGolden } from "../../unit/golden/read-golden.ts";
 
 const HEADER = {
   version: 1,

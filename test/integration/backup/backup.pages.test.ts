@@ -2,15 +2,15 @@
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { freePort } from "../../../load/lib/support.js";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import type { TestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { PROGRAM } from "../cli/support.js";
-import { commandsIn } from "../docs/doc-commands.js";
-import { history, nodeIn, publish, SMALL, said } from "./support.js";
+import { quoted } from "../../../common/format.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { commandsIn } from "../docs/doc-commands.ts";
+import { history, nodeIn, publish, SMALL, said } from "./support.ts";
 
 const PORTS = ["1883", "1884", "1885", "7001", "7002", "7003", "8080", "8081", "8082"];
 /** The page's commands, except those for the .deb and Docker Compose, which tests in test/external/deploy run. */

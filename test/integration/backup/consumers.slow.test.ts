@@ -2,13 +2,13 @@
 import { cpSync } from "node:fs";
 import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";
-import type { Pulled } from "../../../load/lib/consumer-api.js";
-import { freePort } from "../../../load/lib/support.js";
-import { sendJson } from "../../support/http-calls.js";
-import type { TestNode } from "../../support/test-node.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { node as standIn } from "../cli/support.js";
-import { nodeIn, said } from "./support.js";
+import type { Pulled } from "../../../load/lib/consumer-api.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { sendJson } from "../../support/http-calls.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { node as standIn } from "../cli/support.ts";
+import { nodeIn, said } from "./support.ts";
 
 async function ask<Shape>({ url }: TestNode, line: string, json?: unknown): Promise<Shape> {
   const answer = await sendJson(url, line, json);

@@ -2,11 +2,11 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, vi } from "vitest";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { noise } from "../../../load/lib/noise.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { run } from "../cli/in-process.js";
-import { nodeIn } from "./support.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { noise } from "../../../load/lib/noise.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { run } from "../cli/in-process.ts";
+import { nodeIn } from "./support.ts";
 
 const MIB = 2 ** 20;
 /** On a disk of this size, a node saves space below 4 MiB, and rejects its busiest user below 3.2 MiB. */
@@ -15,7 +15,7 @@ const LARGE_DISK_BYTES = 2 ** 40;
 const LARGE_RESERVE_BYTES = 512 * MIB;
 
 const disks = vi.hoisted(() => new Map<string, () => { freeBytes: number; totalBytes: number }>());
-vi.mock(import("../../../src/store/file-system.js"), async (original) => {
+vi.mock(import("../../../src/store/file-system.ts"), async (original) => {
   const real = await original();
   const simulated = (path: string) => [...disks].find(([root]) => path.startsWith(root))?.[1]();
   return { ...real, diskSpace: async (path: string) => simulated(path) ?? real.diskSpace(path) };

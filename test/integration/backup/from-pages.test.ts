@@ -1,7 +1,7 @@
 /** Tests which web pages may take a backup. */
 import { expect, it } from "vitest";
-import { type Account, Admin } from "../clients/closed-node.js";
-import { edgeOf, secretFile, started } from "../edges/stage.js";
+import { type Account, Admin } from "../clients/closed-node.ts";
+import { edgeOf, secretFile, started } from "../edges/stage.ts";
 
 const LISTED = "https://app.example";
 

@@ -1,9 +1,9 @@
 /** Tests that a cluster restored from a backup is not confused by packet identifiers and cookies that were used after that backup. */
 import { expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import { Driver } from "../../unit/state-machine/driver.js";
-import { open, TICK } from "../../unit/state-machine/session-script.js";
-import { publishCommand } from "./support.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
+import { Driver } from "../../unit/state-machine/driver.ts";
+import { open, TICK } from "../../unit/state-machine/session-script.ts";
+import { publishCommand } from "./support.ts";
 
 function leave(driver: Driver): void {
   driver.checkpoint();

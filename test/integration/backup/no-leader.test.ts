@@ -1,10 +1,10 @@
 /** Tests what `jangada backup` and the other commands advise when the node has no leader. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { testDirectory } from "../../support/cleanup.js";
-import { readText } from "../../tidy/source.js";
-import { run } from "../cli/in-process.js";
-import { node, problem } from "../cli/support.js";
+import { testDirectory } from "../../support/cleanup.ts";
+import { readText } from "../../tidy/source.ts";
+import { run } from "../cli/in-process.ts";
+import { node, problem } from "../cli/support.ts";
 
 /** The two error messages in which a node suggests a local read. They are read from the source code so that they stay current. */
 const DETAILS = ["cluster/reads.ts", "cluster/member-reports.ts"].map(

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/support.ts";
 
 it("a backup overwrites an earlier file from the same cluster, but keeps one from another cluster", async () => {
   const folder = testDirectory("backups");

@@ -1,14 +1,14 @@
 /** Tests `jangada recover` on a Raft learner that does not know whether its last log entry was committed. */
 import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { startTestNode } from "../../support/test-node.js";
-import { encodeEnvelope } from "../../unit/commands/arbitrary-command.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { history, nodeIn, publish, publishCommand, SMALL, said } from "./support.js";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { encodeEnvelope } from "../../unit/commands/arbitrary-command.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { history, nodeIn, publish, publishCommand, SMALL, said } from "./support.ts";
 
 const dir = temporaryDirectory("recover");
 let flags: Partial<ServeConfig>;

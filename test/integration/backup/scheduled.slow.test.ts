@@ -2,13 +2,13 @@
 import { copyFileSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { testDirectory } from "../../support/cleanup.js";
-import type { TestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { run } from "../cli/in-process.js";
-import { problem, node as standIn } from "../cli/support.js";
-import { nodeIn, publish, said } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { run } from "../cli/in-process.ts";
+import { problem, node as standIn } from "../cli/support.ts";
+import { nodeIn, publish, said } from "./support.ts";
 
 const dated = (year: number): string => `jangada-${year}-01-01T00-00-00.000Z.backup`;
 const namesIn = (folder: string): string[] => readdirSync(folder).sort();

@@ -3,12 +3,12 @@ import { randomBytes } from "node:crypto";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
-import { runCommand } from "../../../load/lib/commands.js";
-import { diskSpace } from "../../../src/store/file-system.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { needsLinux } from "../../support/linux.js";
-import { run } from "../cli/in-process.js";
-import { nodeIn } from "./support.js";
+import { runCommand } from "../../../load/lib/commands.ts";
+import { diskSpace } from "../../../src/store/file-system.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { run } from "../cli/in-process.ts";
+import { nodeIn } from "./support.ts";
 
 const MIB = 2 ** 20;
 const DISK_MIB = 512;

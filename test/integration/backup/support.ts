@@ -1,10 +1,10 @@
 /** Helpers that run nodes and commands in the test's process. */
 import { onTestFinished } from "vitest";
-import type { ServeConfig } from "../../../src/config/config.js";
-import type { PublishCommand } from "../../../src/state-machine/command.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import type { PublishCommand } from "../../../src/state-machine/command.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
 
 export const SMALL = { logSegmentBytes: 64 * 1024, messageSegmentBytes: 1024 * 1024 } as const;
 

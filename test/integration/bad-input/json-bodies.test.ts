@@ -1,7 +1,7 @@
 /** Tests that a malformed or unsafe JSON body is refused as a whole, and changes nothing. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

@@ -1,9 +1,9 @@
 /** Tests that line breaks in a client's text cannot inject an HTTP header, an SSE field or event, or an NDJSON record. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { jsonOf } from "../../support/answers.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { connected, publish } from "../mqtt/support/v5.js";
+import { jsonOf } from "../../support/answers.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { connected, publish } from "../mqtt/support/v5.ts";
 
 const EVIL = "x\r\nX-Evil: 1\r\n\r\nevent: evil\nid: 1\n\ndata: evil";
 

@@ -3,9 +3,9 @@
  * special meaning in subscription restrictions, lists or routes.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { jsonOf } from "../../support/answers.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { bytes, packet, RawClient, subscribePacket, text } from "../mqtt/support/raw-client.js";
+import { jsonOf } from "../../support/answers.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { bytes, packet, RawClient, subscribePacket, text } from "../mqtt/support/raw-client.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 /** Tests that every integer query parameter in the OpenAPI document rejects values that are out of range or not integers. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 interface Parameter {
   readonly name: string;

@@ -1,17 +1,17 @@
 /** Tests that an invalid MQTT packet closes a WebSocket connection just as it closes a TCP one, and affects no other client. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { RawConnection } from "../../support/raw-http.js";
-import { clientFrame, Opcode } from "../../support/websocket-frames.js";
-import { closeAll } from "../../support/websocket-host.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { RawConnection } from "../../support/raw-http.ts";
+import { clientFrame, Opcode } from "../../support/websocket-frames.ts";
+import { closeAll } from "../../support/websocket-host.ts";
 import {
   binary,
   closedInOrder,
   mqttIn,
   startWebSocketMqtt,
   type WebSocketMqtt,
-} from "../../support/websocket-mqtt.js";
-import { bytes, connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.js";
+} from "../../support/websocket-mqtt.ts";
+import { bytes, connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.ts";
 
 let server: WebSocketMqtt;
 let bystander: RawClient;

@@ -7,14 +7,14 @@ import {
   encodeLinkFrame,
   FrameDecoder,
   WireKind,
-} from "../../../cluster/transport/frame-codec.js";
-import { DialerHandshake } from "../../../cluster/transport/handshake.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { eventually } from "../../support/eventually.js";
-import { seededBytes } from "../../support/seeded-random.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import { DialerHandshake } from "../../../cluster/transport/handshake.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { eventually } from "../../support/eventually.ts";
+import { seededBytes } from "../../support/seeded-random.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
 
 const PEER = { singleNode: true, peerHost: "127.0.0.1", peerPort: 0 };
 

@@ -1,13 +1,13 @@
 /** Tests that a client that sends bytes slowly and never completes its request is disconnected, while others are still served. */
 import { afterEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import { until } from "../../support/until.js";
-import { clientFrame, Opcode } from "../../support/websocket-frames.js";
-import { closeAll, sendOpening } from "../../support/websocket-host.js";
-import { binary, startWebSocketMqtt } from "../../support/websocket-mqtt.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import { until } from "../../support/until.ts";
+import { clientFrame, Opcode } from "../../support/websocket-frames.ts";
+import { closeAll, sendOpening } from "../../support/websocket-host.ts";
+import { binary, startWebSocketMqtt } from "../../support/websocket-mqtt.ts";
 
 const DRIP_MS = 20;
 

@@ -1,10 +1,10 @@
 /** Tests which messages cross a bridge, how their topics are mapped, and that they do not loop back. */
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
-import { startAedes, startJangada, startMosquitto } from "./brokers.js";
-import { connectBridge, type Side, sideAt } from "./support.js";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "../consumers/api.ts";
+import { startAedes, startJangada, startMosquitto } from "./brokers.ts";
+import { connectBridge, type Side, sideAt } from "./support.ts";
 
 let node: TestNode;
 let api: Api;

@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { Aedes, type AedesOptions } from "aedes";
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, onTestFinished, type TestContext } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { startTestNode } from "../../support/test-node.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { accepts, freePort, waitUntil } from "../../../load/lib/support.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 /** Listens on a free port until the test ends, and returns `127.0.0.1:PORT`. */
 export async function serve(server: Server): Promise<string> {

@@ -1,16 +1,16 @@
 /** Tests bridges in the built program, including when the cluster loses its majority or is restored from a backup. */
 import { expect, it } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { until } from "../../support/until.js";
-import { urlOf } from "../access/matrix-stage.js";
-import { nodeIn, said } from "../backup/support.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { Api } from "../consumers/api.js";
-import { PlayedBroker } from "./brokers.js";
-import { CONNECTED } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { until } from "../../support/until.ts";
+import { urlOf } from "../access/matrix-stage.ts";
+import { nodeIn, said } from "../backup/support.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { Api } from "../consumers/api.ts";
+import { PlayedBroker } from "./brokers.ts";
+import { CONNECTED } from "./support.ts";
 
 it("a bridge acknowledges an incoming message only after a majority of the nodes has stored it", async () => {
   const directory = testDirectory("bridge");

@@ -3,16 +3,16 @@ import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, it } from "vitest";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { Api } from "../consumers/api.js";
-import { certify, root } from "../tls/certificates.js";
-import { startTlsNode } from "../tls/support.js";
-import { PlayedBroker } from "./brokers.js";
-import { connectBridge, failureOf } from "./support.js";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { Api } from "../consumers/api.ts";
+import { certify, root } from "../tls/certificates.ts";
+import { startTlsNode } from "../tls/support.ts";
+import { PlayedBroker } from "./brokers.ts";
+import { connectBridge, failureOf } from "./support.ts";
 
 let api: Api;
 beforeEach(async () => {

@@ -2,13 +2,13 @@
 
 import { createServer } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { Api } from "../consumers/api.js";
-import { PlayedBroker, serve } from "./brokers.js";
-import { CONNECTED, connectBridge, failureOf, sideAt } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { Api } from "../consumers/api.ts";
+import { PlayedBroker, serve } from "./brokers.ts";
+import { CONNECTED, connectBridge, failureOf, sideAt } from "./support.ts";
 
 let node: TestNode;
 let api: Api;

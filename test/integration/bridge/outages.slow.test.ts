@@ -1,13 +1,13 @@
 /** Tests what each side of a bridge receives after an outage, and bridges to brokers that behave in unusual ways. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { proxyTo } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { Api } from "../consumers/api.js";
-import { PlayedBroker, startJangada, startMosquitto } from "./brokers.js";
-import { CONNECTED, connectBridge, sideAt } from "./support.js";
+import type { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { proxyTo } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { Api } from "../consumers/api.ts";
+import { PlayedBroker, startJangada, startMosquitto } from "./brokers.ts";
+import { CONNECTED, connectBridge, sideAt } from "./support.ts";
 
 let node: TestNode;
 let api: Api;

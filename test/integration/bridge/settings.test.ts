@@ -2,15 +2,15 @@
 import { createServer } from "node:net";
 import { rootCertificates } from "node:tls";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { basicAuth } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { Admin } from "../clients/closed-node.js";
-import { Api } from "../consumers/api.js";
-import { certify, root } from "../tls/certificates.js";
-import { startTlsNode, type TlsNode } from "../tls/support.js";
-import { PlayedBroker } from "./brokers.js";
-import { CONNECTED } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { basicAuth } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { Api } from "../consumers/api.ts";
+import { certify, root } from "../tls/certificates.ts";
+import { startTlsNode, type TlsNode } from "../tls/support.ts";
+import { PlayedBroker } from "./brokers.ts";
+import { CONNECTED } from "./support.ts";
 
 const device = await certify("CN=site-7", { by: root });
 

@@ -1,10 +1,10 @@
 /** Helpers that create bridges, and MQTT clients for either side of one. */
 import type { IClientOptions, IPublishPacket, MqttClient } from "mqtt";
 import { expect, onTestFinished } from "vitest";
-import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import type { Api } from "../consumers/api.js";
+import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import type { Api } from "../consumers/api.ts";
 
 export const CONNECTED = { state: "active", link: { connected: true } };
 

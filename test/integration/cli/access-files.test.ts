@@ -2,13 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { formatAccessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.js";
-import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.js";
-import { run } from "./in-process.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { json, node, run as runProcess } from "./support.js";
+import { formatAccessFile, parseAccessFile } from "../../../src/cli/access/access-file.ts";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.ts";
+import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.ts";
+import { run } from "./in-process.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { json, node, run as runProcess } from "./support.ts";
 
 function saved(content: string | Buffer): string {
   const file = join(emptyFolder(), "file");

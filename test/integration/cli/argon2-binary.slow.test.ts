@@ -3,13 +3,13 @@ import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { startServer } from "../../../load/lib/server.js";
-import { loadArgon2 } from "../../../src/base/runtime/argon2-binary.js";
-import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { PROGRAM } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { startServer } from "../../../load/lib/server.ts";
+import { loadArgon2 } from "../../../src/base/runtime/argon2-binary.ts";
+import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { PROGRAM } from "./support.ts";
 
 const BINARY = relative(repositoryRoot(), loadArgon2());
 

@@ -1,9 +1,9 @@
 /** Tests that the audit log names the operating system user who ran a command with the node's local admin secret. */
 import { userInfo } from "node:os";
 import { expect, it } from "vitest";
-import { OS_USER_HEADER } from "../../../src/services/security/local-secret.js";
-import { asLocalAdministrator, started } from "../edges/stage.js";
-import { run } from "./support.js";
+import { OS_USER_HEADER } from "../../../src/services/security/local-secret.ts";
+import { asLocalAdministrator, started } from "../edges/stage.ts";
+import { run } from "./support.ts";
 
 it("an audit line names the OS user who ran the command, also under sudo and when adding the first user", async () => {
   const { dataDir, lines, url } = await started();

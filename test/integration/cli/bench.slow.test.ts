@@ -1,7 +1,7 @@
 /** Tests `jangada bench` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { node, outcomeOf, problem, run, standIn, start } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { node, outcomeOf, problem, run, standIn, start } from "./support.ts";
 
 it("bench publishes for the given time, prints its statistics and deletes its topic", async () => {
   const broker = await startTestNode();

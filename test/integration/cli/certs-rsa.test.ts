@@ -4,12 +4,12 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { eventually } from "../../support/eventually.js";
-import { Admin } from "../clients/closed-node.js";
-import { askJson, mqttAt, startTlsNode } from "../tls/support.js";
-import { jangada } from "./in-process.js";
-import { emptyFolder } from "./pseudo-terminal.js";
+import { quoted } from "../../../common/format.ts";
+import { eventually } from "../../support/eventually.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { askJson, mqttAt, startTlsNode } from "../tls/support.ts";
+import { jangada } from "./in-process.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
 
 const RSA_ONLY = {
   maxVersion: "TLSv1.2",

@@ -4,9 +4,9 @@ import { X509Certificate } from "node:crypto";
 import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, it } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { jangada, type Said } from "./in-process.js";
-import { emptyFolder } from "./pseudo-terminal.js";
+import { quoted } from "../../../common/format.ts";
+import { jangada, type Said } from "./in-process.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
 
 const NAMES = "Broker.Example., *.açaí.example,node_1,192.0.2.7,[2001:DB8::1],::ffff:192.0.2.8,::1";
 let folder: string;

@@ -1,11 +1,11 @@
 /** Tests what `jangada chat` displays on a pseudo-terminal, how it treats piped input, and its advice on refusals. */
 import { expect, it, onTestFinished, type TestContext } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { Admin } from "../clients/closed-node.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { PROGRAM, run } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { PROGRAM, run } from "./support.ts";
 
 const COLUMNS = 50;
 const SAID = "chat/lobby/said";

@@ -1,9 +1,9 @@
 /** Tests `jangada chat` against a real node: history, live messages, presence, quitting and usage errors. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { node, outcomeOf, run, saying, start } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { node, outcomeOf, run, saying, start } from "./support.ts";
 
 const closedPort = await freePort();
 const [DOWN, ALSO_DOWN] = [closedPort, await freePort()].map((port) => `mqtt://127.0.0.1:${port}`);

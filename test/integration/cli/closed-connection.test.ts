@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { sendRequest } from "../../../src/base/runtime/http-request.js";
-import { run } from "./support.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { sendRequest } from "../../../src/base/runtime/http-request.ts";
+import { run } from "./support.ts";
 
 const REFUSAL = JSON.stringify({ code: "member_removed", detail: "ids are never used again" });
 const ANSWER = `HTTP/1.1 409 Conflict\r\ncontent-type: application/problem+json\r\ncontent-length: ${REFUSAL.length}\r\n\r\n${REFUSAL}`;

@@ -1,8 +1,8 @@
 /** Tests `jangada cluster`, mostly against a mock server that records the requests. */
 import { describe, expect, it, onTestFinished, test } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
-import { json, node, problem } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
+import { json, node, problem } from "./support.ts";
 
 const GROUP = {
   nodeId: "2",

@@ -1,7 +1,7 @@
 /** Loads all of the CLI's commands, for the tests that call or inspect them in their own process. */
-import type { CliCommand } from "../../../src/cli/base/command.js";
-import { COMMAND_NAMES, loadCommand, loadCommands } from "../../../src/cli/commands.js";
-import type { Commands } from "../../../src/cli/completion/completion.js";
+import type { CliCommand } from "../../../src/cli/base/command.ts";
+import { COMMAND_NAMES, loadCommand, loadCommands } from "../../../src/cli/commands.ts";
+import type { Commands } from "../../../src/cli/completion/completion.ts";
 
 const loaded = await loadCommands();
 

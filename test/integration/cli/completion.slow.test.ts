@@ -2,14 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { candidatesFor } from "../../../src/cli/completion/completion.js";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { addConsumer } from "../clients/consumer-admin.js";
-import { ALL_COMMANDS } from "./commands.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { json, node, PROGRAM, run } from "./support.js";
+import { quoted } from "../../../common/format.ts";
+import { candidatesFor } from "../../../src/cli/completion/completion.ts";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { addConsumer } from "../clients/consumer-admin.ts";
+import { ALL_COMMANDS } from "./commands.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { json, node, PROGRAM, run } from "./support.ts";
 
 const AWKWARD = "a b/$(echo x)`echo y`;*{1,2}!! \\ \"é'";
 const TOPICS = ["room/1", "room/2", "mac:0a=1@b/c", "--retain", "~/x", AWKWARD];

@@ -2,13 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { receiver } from "../../support/endpoints.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { Api, receiptsOf } from "../consumers/api.js";
-import { jangada, run } from "./in-process.js";
-import { node, problem } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { Api, receiptsOf } from "../consumers/api.ts";
+import { jangada, run } from "./in-process.ts";
+import { node, problem } from "./support.ts";
 
 let broker: TestNode;
 beforeAll(async () => {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Agent, fetch } from "undici";
 import { expect, it } from "vitest";
-import { PROGRAM, saying } from "./support.js";
+import { PROGRAM, saying } from "./support.ts";
 
 it("with more connections than file descriptors, the node stays up and keeps accepting publishes", async () => {
   const directory = await mkdtemp(join(tmpdir(), "jangada-files-"));

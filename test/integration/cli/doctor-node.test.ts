@@ -1,8 +1,8 @@
 /** Tests `jangada doctor` against a running node, and the GET /node route that it reads. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { json, node, problem, run } from "./support.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { json, node, problem, run } from "./support.ts";
 
 let broker: TestNode;
 beforeAll(async () => {

@@ -4,9 +4,9 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { zoneDataFinding } from "../../../src/cli/doctor/examinations.js";
-import { run } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { zoneDataFinding } from "../../../src/cli/doctor/examinations.ts";
+import { run } from "./support.ts";
 
 function directory(): string {
   const made = mkdtempSync(join(tmpdir(), "jangada-doctor-"));

@@ -1,10 +1,10 @@
 /** Tests that the duration `1M` always means one minute, and that a user who might have meant a month gets a warning. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { createLogger } from "../../../src/base/runtime/logger.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "./in-process.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { createLogger } from "../../../src/base/runtime/logger.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "./in-process.ts";
 
 let node: TestNode;
 const lines: string[] = [];

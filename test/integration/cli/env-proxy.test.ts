@@ -2,11 +2,11 @@
 import { spawn } from "node:child_process";
 import { globalAgent } from "node:http";
 import { expect, it, onTestFinished } from "vitest";
-import { agentFor } from "../../../src/base/runtime/http-request.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { outcomeOf, run, saying, standIn, start } from "./support.js";
+import { agentFor } from "../../../src/base/runtime/http-request.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { outcomeOf, run, saying, standIn, start } from "./support.ts";
 
 it("with HTTP_PROXY set, the CLI, --join and the Docker health check still reach a local node directly", async () => {
   const proxy = await autoClose(standIn((_, response) => response.writeHead(403).end("{}")));

@@ -7,10 +7,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { commandNamed } from "./commands.js";
-import { node as httpServer, outcomeOf, PROGRAM, saying } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { commandNamed } from "./commands.ts";
+import { node as httpServer, outcomeOf, PROGRAM, saying } from "./support.ts";
 
 const TIMEOUT_MS = 900_000;
 

@@ -14,9 +14,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { lockDirectory } from "../../../cluster/log/directory-lock.js";
-import { needsLinux } from "../../support/linux.js";
-import { outcomeOf, run, start } from "./support.js";
+import { lockDirectory } from "../../../cluster/log/directory-lock.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { outcomeOf, run, start } from "./support.ts";
 
 const PRELOAD = `
   import fs from "node:fs";

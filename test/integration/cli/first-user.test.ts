@@ -2,10 +2,10 @@
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { jangada } from "./in-process.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { outcomeOf, run, saying, start } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { jangada } from "./in-process.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { outcomeOf, run, saying, start } from "./support.ts";
 
 it("adding the first user turns authentication on; it stays on after a restart, and a subscriber resumes", async (context) => {
   if (spawnSync("mosquitto_pub", ["--help"]).error) context.skip("mosquitto_pub is not installed here");

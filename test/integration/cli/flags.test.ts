@@ -3,12 +3,12 @@ import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { nodeOptions } from "../../../src/cli/remote/select-node.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { commandNamed } from "./commands.js";
-import { run } from "./in-process.js";
-import { problem, type StandIn, standIn } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { nodeOptions } from "../../../src/cli/remote/select-node.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { commandNamed } from "./commands.ts";
+import { run } from "./in-process.ts";
+import { problem, type StandIn, standIn } from "./support.ts";
 
 /** Every subcommand that changes state on a node, with valid arguments. */
 const CHANGES: readonly string[] = [

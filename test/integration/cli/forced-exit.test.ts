@@ -2,9 +2,9 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { emptyFolder } from "./pseudo-terminal.js";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
 
 /** Starts to open `path`, forces the exit, and returns how the process ended. */
 function exitWhileOpening(path: string) {

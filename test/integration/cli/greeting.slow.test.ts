@@ -3,11 +3,11 @@ import { execSync } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { networkLines, programWords } from "../../../src/cli/serve/greeting.js";
-import { localAddress } from "../../../src/config/hosts.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { node, outcomeOf, PROGRAM, saying, start } from "./support.js";
+import { quoted } from "../../../common/format.ts";
+import { networkLines, programWords } from "../../../src/cli/serve/greeting.ts";
+import { localAddress } from "../../../src/config/hosts.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { node, outcomeOf, PROGRAM, saying, start } from "./support.ts";
 
 const FREE_PORTS = { JANGADA_MQTT_PORT: "0", JANGADA_HTTP_PORT: "0" };
 

@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, it, onTestFinished, test, vi } from "vitest";
-import { ERROR_CODES } from "../../../src/base/errors.js";
-import { open, requestOnce } from "../../../src/cli/remote/http.js";
-import { connectionFailure, inCommandWords } from "../../../src/cli/remote/http-failure.js";
-import { json, type StandIn, standIn } from "./support.js";
+import { ERROR_CODES } from "../../../src/base/errors.ts";
+import { open, requestOnce } from "../../../src/cli/remote/http.ts";
+import { connectionFailure, inCommandWords } from "../../../src/cli/remote/http-failure.ts";
+import { json, type StandIn, standIn } from "./support.ts";
 
 const GET = { method: "GET", path: "" } as const;
 const BRIEF = { ...GET, responseMsMax: 100 };

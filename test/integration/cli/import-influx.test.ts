@@ -2,9 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
 
 const TIME = "2024-01-31T23:59:59.000Z";
 const SECONDS = Date.parse(TIME) / 1_000;

@@ -1,9 +1,9 @@
 /** Runs a CLI command inside the test's process, which avoids the cost of spawning one. */
 import { vi } from "vitest";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { runProgram } from "../../../src/cli/program.js";
-import { commandNamed } from "./commands.js";
-import { type Outcome, type RunOptions, run as runProcess } from "./support.js";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { runProgram } from "../../../src/cli/program.ts";
+import { commandNamed } from "./commands.ts";
+import { type Outcome, type RunOptions, run as runProcess } from "./support.ts";
 
 export interface Said {
   readonly out: string;

@@ -1,8 +1,8 @@
 /** Tests how input lines are split into batches. A batch ends at a line count, at a size, or when the input pauses or ends. */
 import { PassThrough } from "node:stream";
 import { describe, expect, it, test } from "vitest";
-import { ClientFailure } from "../../../src/cli/base/failure.js";
-import { lineBatches, readAll } from "../../../src/cli/base/input.js";
+import { ClientFailure } from "../../../src/cli/base/failure.ts";
+import { lineBatches, readAll } from "../../../src/cli/base/input.ts";
 
 async function* chunks(...parts: string[]): AsyncGenerator<Uint8Array> {
   for (const part of parts) yield Buffer.from(part);

@@ -1,8 +1,8 @@
 /** Tests publishing old readings with `jangada pub --records`: the warnings, and which reading is shown as a topic's current value. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { latestMessages, takenAt } from "../../../clients/dashboard/src/topic/current.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
+import { latestMessages, takenAt } from "../../../clients/dashboard/src/topic/current.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
 
 const OLD_MS = Date.parse("2020-01-01");
 let node: TestNode;

@@ -1,9 +1,9 @@
 /** Tests the CLI's options for replay, event names, ending a stream, presence and tickets. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { linesAs } from "../../../src/cli/sub/sub-lines.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin } from "../clients/closed-node.js";
-import { outcomeOf, run, saying, start } from "./support.js";
+import { linesAs } from "../../../src/cli/sub/sub-lines.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { outcomeOf, run, saying, start } from "./support.ts";
 
 let broker: TestNode;
 let admin: Admin;

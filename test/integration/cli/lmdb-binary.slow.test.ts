@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { GLIBC_MIN } from "../../../src/store/state/lmdb-binary.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { readText } from "../../tidy/source.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { PROGRAM } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { GLIBC_MIN } from "../../../src/store/state/lmdb-binary.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { readText } from "../../tidy/source.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { PROGRAM } from "./support.ts";
 
 const PACKAGE = `@lmdb/lmdb-${process.platform}-${process.arch}`;
 const BINARIES = join(repositoryRoot(), "node_modules", PACKAGE);

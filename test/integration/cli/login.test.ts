@@ -2,10 +2,10 @@
 import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "./in-process.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { json, node, outcomeOf, PROGRAM, problem, run, type StandIn, saying, start } from "./support.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "./in-process.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { json, node, outcomeOf, PROGRAM, problem, run, type StandIn, saying, start } from "./support.ts";
 
 describe("with authentication on", () => {
   let broker: TestNode;

@@ -2,12 +2,12 @@
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { commandsIn } from "../docs/doc-commands.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { PROGRAM } from "./support.js";
+import { quoted } from "../../../common/format.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn } from "../docs/doc-commands.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { PROGRAM } from "./support.ts";
 
 it("all commands in docs/operations/cli.md succeed", async () => {
   const { url, close } = await startTestNode();

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { json, node, PROGRAM, problem, run, saying, start } from "./support.js";
+import { json, node, PROGRAM, problem, run, saying, start } from "./support.ts";
 
 /** These lines slightly overfill a pipe's 64 KiB buffer. The rest waits inside Node, but is too small to trigger backpressure. */
 const LINES = Array.from({ length: 1_000 }, (_, i) => `${i} `.padEnd(70, "."));

@@ -1,9 +1,9 @@
 /** Tests the commands `history`, `series` and `retention` against a real node. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { read } from "../clients/reading.js";
-import { jangada, run } from "./in-process.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { read } from "../clients/reading.ts";
+import { jangada, run } from "./in-process.ts";
 
 let broker: TestNode;
 let client: Jangada;

@@ -2,10 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
-import type { NodeReport } from "../../../src/services/overview/base/report.js";
-import { floodProblems } from "../../../src/services/overview/health/problems.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
+import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.ts";
+import type { NodeReport } from "../../../src/services/overview/base/report.ts";
+import { floodProblems } from "../../../src/services/overview/health/problems.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
 
 const TEXTS = [
   String.raw`a\'; echo ran; echo \'`,

@@ -1,6 +1,6 @@
 /** Tests the progress line of a long-running command. */
 import { expect, it } from "vitest";
-import { progressText } from "../../../src/cli/base/progress.js";
+import { progressText } from "../../../src/cli/base/progress.ts";
 
 it.each([
   ["when the total is unknown", { published: 1_500, fraction: null }, 1_000, "1,500 published, 1,500/s"],

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { expect, onTestFinished, type TestContext } from "vitest";
-import { quoted } from "../../../common/format.js";
+import { quoted } from "../../../common/format.ts";
 
 /** Skips a test on a machine without these programs. BSD's `script` has other flags and no `--version`, so it counts as missing. */
 export function needs(context: TestContext, ...programs: readonly string[]): void {

@@ -1,8 +1,8 @@
 /** Tests `jangada pub` with conditions, patches and schedules, against a real node. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { balancer, losingFirstAnswers } from "../clients/balancer.js";
-import { jangada } from "./in-process.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { balancer, losingFirstAnswers } from "../clients/balancer.ts";
+import { jangada } from "./in-process.ts";
 
 let broker: TestNode;
 beforeAll(async () => {

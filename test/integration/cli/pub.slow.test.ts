@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { run } from "./in-process.js";
-import { json, node, outcomeOf, PROGRAM, problem, saying, standIn, start } from "./support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { run } from "./in-process.ts";
+import { json, node, outcomeOf, PROGRAM, problem, saying, standIn, start } from "./support.ts";
 
 /** A file of lines, none of them blank. */
 const LINES = join(repositoryRoot(), "package.json");

@@ -1,8 +1,8 @@
 /** Tests publishing batches of records with POST /topics/:topic/records, and with `jangada pub --records`, which uses that route. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { RecordRequests } from "../../../src/cli/pub/pub-records.js";
-import { TopicPublisher } from "../../../src/cli/pub/publisher.js";
-import { startTestNode } from "../../support/test-node.js";
+import { RecordRequests } from "../../../src/cli/pub/pub-records.ts";
+import { TopicPublisher } from "../../../src/cli/pub/publisher.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 let node: Awaited<ReturnType<typeof startTestNode>>;
 

@@ -1,7 +1,7 @@
 /** Tests that a topic's messages survive being exported by `jangada topics export` and published again by `jangada pub --records`. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { json, node, run } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { json, node, run } from "./support.ts";
 
 interface Kept {
   readonly id: string;

@@ -2,9 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, receiptsOf } from "../consumers/api.js";
-import { jangada, run } from "./in-process.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, receiptsOf } from "../consumers/api.ts";
+import { jangada, run } from "./in-process.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -1,9 +1,9 @@
 /** Tests `jangada request`, which publishes a request and prints the reply. */
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
-import { node, problem } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
+import { node, problem } from "./support.ts";
 
 it("request prints the reply of an MQTT device", async () => {
   const { url, mqttPort, close } = await startTestNode();

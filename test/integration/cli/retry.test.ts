@@ -1,9 +1,9 @@
 /** Tests the CLI's retries: the delays are random, Retry-After is respected, and only retryable failures are repeated. */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
-import { ClientFailure } from "../../../src/cli/base/failure.js";
-import { PublishRetries } from "../../../src/cli/pub/publisher.js";
-import { retryWaitMs } from "../../../src/cli/remote/http-failure.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { ClientFailure } from "../../../src/cli/base/failure.ts";
+import { PublishRetries } from "../../../src/cli/pub/publisher.ts";
+import { retryWaitMs } from "../../../src/cli/remote/http-failure.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const draw = (unit: number): void => void vi.spyOn(Math, "random").mockReturnValue(unit);
 beforeEach(() => draw(0));

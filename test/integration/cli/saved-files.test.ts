@@ -2,11 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { nodeConfig } from "../../../src/cli/serve/serve.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { HASH } from "../http/access/closed-host.js";
-import { run } from "./in-process.js";
-import { json, node } from "./support.js";
+import { nodeConfig } from "../../../src/cli/serve/serve.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { HASH } from "../http/access/closed-host.ts";
+import { run } from "./in-process.ts";
+import { json, node } from "./support.ts";
 
 const NAME = "Zürich€";
 const TIME = "2026-03-13T11:00:00Z";

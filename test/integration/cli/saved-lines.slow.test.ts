@@ -1,10 +1,10 @@
 /** Tests that text files with Windows or classic Mac encodings and line endings give the same messages, and that binary lines are kept. */
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { readAll } from "../../../src/cli/base/input.js";
-import { normalizeLines } from "../../../src/cli/pub/normalize-lines.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "./support.js";
+import { readAll } from "../../../src/cli/base/input.ts";
+import { normalizeLines } from "../../../src/cli/pub/normalize-lines.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "./support.ts";
 
 const TEXT = "上海 🌊\nSão Paulo\n";
 const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, "utf16le");

@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -4,17 +4,17 @@ import fs from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { dryRunNode } from "../../../src/node/check.js";
-import { encodeIdentity } from "../../../src/replica/directory/node-identity.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { post, type Settings, secretFile, started, threeMembers } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
-import { certify, server } from "../tls/certificates.js";
-import { outcomeOf, run, saying, start } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { dryRunNode } from "../../../src/node/check.ts";
+import { encodeIdentity } from "../../../src/replica/directory/node-identity.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { post, type Settings, secretFile, started, threeMembers } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { certify, server } from "../tls/certificates.ts";
+import { outcomeOf, run, saying, start } from "./support.ts";
 
 /** Small files, and an age limit, so that retention has something to remove. */
 const SMALL = { messageSegmentBytes: 64 * 1024, logSegmentBytes: 256 * 1024, retentionAgeMs: 86_400_000 };

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Outcome, outcomeOf, run, saying, start } from "./support.js";
+import { type Outcome, outcomeOf, run, saying, start } from "./support.ts";
 
 let directory: string;
 const running: ChildProcessWithoutNullStreams[] = [];

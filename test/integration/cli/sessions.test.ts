@@ -1,9 +1,9 @@
 /** Tests `jangada sessions` against a mock node, and once against a real one. */
 import mqtt from "mqtt";
 import { describe, expect, it, test } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "./in-process.js";
-import { json, node, problem } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "./in-process.ts";
+import { json, node, problem } from "./support.ts";
 
 const session = (clientId: string, more: object = {}): object => ({
   clientId,

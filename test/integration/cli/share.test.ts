@@ -1,10 +1,10 @@
 /** Tests `jangada share` and the /shares routes against a real node. */
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada, type Said } from "./in-process.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada, type Said } from "./in-process.ts";
 
 let broker: TestNode;
 let password: string;

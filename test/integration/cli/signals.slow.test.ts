@@ -5,13 +5,13 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { freePort } from "../../../load/lib/support.js";
-import { eventually } from "../../support/eventually.js";
-import { certify, root } from "../tls/certificates.js";
-import { type Line, placeOf } from "../tls/support.js";
-import { emptyFolder, needs } from "./pseudo-terminal.js";
-import { outcomeOf, PROGRAM, node as standIn, start } from "./support.js";
+import { quoted } from "../../../common/format.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { certify, root } from "../tls/certificates.ts";
+import { type Line, placeOf } from "../tls/support.ts";
+import { emptyFolder, needs } from "./pseudo-terminal.ts";
+import { outcomeOf, PROGRAM, node as standIn, start } from "./support.ts";
 
 const PORTS = ["mqtt", "http", "mqtts", "https"].flatMap((name) => [`--${name}-port`, "0"]);
 /** If a signal wrongly opens a debugger, this setting makes it use a free port. */

@@ -1,12 +1,12 @@
 /** Tests that after a permission change, background work such as a schedule either continues or is reported as stopped. */
 import { expect, it, onTestFinished } from "vitest";
-import { receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { startJangada } from "../bridge/brokers.js";
-import { connectBridge, sideAt } from "../bridge/support.js";
-import { Api, payloadsOf } from "../consumers/api.js";
-import { asLocalAdministrator, type Settings, started } from "../edges/stage.js";
-import { jangada } from "./in-process.js";
+import { receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startJangada } from "../bridge/brokers.ts";
+import { connectBridge, sideAt } from "../bridge/support.ts";
+import { Api, payloadsOf } from "../consumers/api.ts";
+import { asLocalAdministrator, type Settings, started } from "../edges/stage.ts";
+import { jangada } from "./in-process.ts";
 
 async function openNode(settings: Settings = {}) {
   const node = await started(settings);

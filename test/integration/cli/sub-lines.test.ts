@@ -1,6 +1,6 @@
 /** Tests how `jangada sub` prints untrusted payloads. */
 import { expect, it } from "vitest";
-import { linesAs } from "../../../src/cli/sub/sub-lines.js";
+import { linesAs } from "../../../src/cli/sub/sub-lines.ts";
 
 const RECORD = { topic: "a b", payload: "\u001b[2Jolá\t\r\nx\u0007" };
 const lineOf = (format: string, isForTerminal: boolean): string =>

@@ -1,10 +1,10 @@
 /** Tests `jangada sub '$SYS/#'` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { json, node, PROGRAM, problem, run } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { json, node, PROGRAM, problem, run } from "./support.ts";
 
 async function broker(settings: Partial<ServeConfig> = {}): Promise<TestNode> {
   const started = await startTestNode(settings);

@@ -1,7 +1,7 @@
 /** Tests the output, the reconnection and the exit of `jangada sub` against a mock node. */
 import type { ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
-import { node, outcomeOf, problem, run, saying, standIn, start } from "./support.js";
+import { node, outcomeOf, problem, run, saying, standIn, start } from "./support.ts";
 
 function begin(response: ServerResponse): void {
   response.writeHead(200, { "content-type": "text/event-stream" });

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import type { Readable } from "node:stream";
 import { onTestFinished } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
+import { builtFile } from "../../../load/lib/paths.ts";
 
 /** The built program. */
 export const PROGRAM = builtFile("jangada.js");

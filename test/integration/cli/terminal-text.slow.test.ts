@@ -1,13 +1,13 @@
 /** Tests that control characters from clients are escaped before a command or a node's log prints them to a terminal. */
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { candidatesFor } from "../../../src/cli/completion/completion.js";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { startTestNode } from "../../support/test-node.js";
-import { startTlsNode } from "../tls/support.js";
-import { ALL_COMMANDS } from "./commands.js";
-import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { PROGRAM, run } from "./support.js";
+import { candidatesFor } from "../../../src/cli/completion/completion.ts";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { startTlsNode } from "../tls/support.ts";
+import { ALL_COMMANDS } from "./commands.ts";
+import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.ts";
+import { PROGRAM, run } from "./support.ts";
 
 const NAME = "a\u202eb\u2028c";
 const ESCAPED = String.raw`a\u202eb\u2028c`;

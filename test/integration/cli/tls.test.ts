@@ -5,11 +5,11 @@ import { createServer, type ServerOptions } from "node:https";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { chooseTls } from "../../../src/cli/tls/client-tls.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "./in-process.js";
-import { json, run, node as standIn } from "./support.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { chooseTls } from "../../../src/cli/tls/client-tls.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "./in-process.ts";
+import { json, run, node as standIn } from "./support.ts";
 
 const folder = temporaryDirectory("cli-tls");
 const at = (file: string): string => join(folder, file);

@@ -2,13 +2,13 @@
 
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { freePort } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { urlOf } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { outcomeOf, run, start } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { outcomeOf, run, start } from "./support.ts";
 
 it("top --count 3 prints three reports of the node's activity and exits 0", async () => {
   const node = await startTestNode();

@@ -1,7 +1,7 @@
 /** Tests the requests and the output of `jangada topics` against a mock server. */
 import { describe, expect, it, test } from "vitest";
-import { run } from "./in-process.js";
-import { json, node, problem } from "./support.js";
+import { run } from "./in-process.ts";
+import { json, node, problem } from "./support.ts";
 
 const topic = (name: string, more: object = {}): object => ({
   name,

@@ -2,11 +2,11 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { resolveNodeTarget } from "../../../src/cli/remote/select-node.js";
-import { run } from "./in-process.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { json, node, outcomeOf, saying, start } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { resolveNodeTarget } from "../../../src/cli/remote/select-node.ts";
+import { run } from "./in-process.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { json, node, outcomeOf, saying, start } from "./support.ts";
 
 function enter(folder: string): void {
   const before = process.cwd();

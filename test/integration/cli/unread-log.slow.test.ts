@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { emptyFolder } from "./pseudo-terminal.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
 
 /** Starts a node, and makes it log more than a pipe or a socket holds. */
 async function serveAndLog(stdout: number | "pipe", ...args: string[]) {

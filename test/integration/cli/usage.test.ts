@@ -1,9 +1,9 @@
 /** Tests the help, and that a usage error exits with code 2 and prints only one line, to standard error. */
 import { describe, expect, it, test } from "vitest";
-import { loadCommand } from "../../../src/cli/commands.js";
-import { commandNamed } from "./commands.js";
-import { run } from "./in-process.js";
-import { run as runBuilt } from "./support.js";
+import { loadCommand } from "../../../src/cli/commands.ts";
+import { commandNamed } from "./commands.ts";
+import { run } from "./in-process.ts";
+import { run as runBuilt } from "./support.ts";
 
 describe("a usage error exits 2 with one line", () => {
   test.each<[string, string[], Record<string, string>, string]>([

@@ -2,10 +2,10 @@
 import { get, type IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { awaitedMembers } from "../../../src/node/peers.js";
-import { emptyFolder } from "./pseudo-terminal.js";
-import { node, problem, run, saying, start } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { awaitedMembers } from "../../../src/node/peers.ts";
+import { emptyFolder } from "./pseudo-terminal.ts";
+import { node, problem, run, saying, start } from "./support.ts";
 
 async function waitingNode(
   flags: readonly string[],

@@ -4,12 +4,12 @@ import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { environmentOf } from "../../../src/cli/sub/job-command.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
-import { emptyFolder, needs } from "./pseudo-terminal.js";
-import { outcomeOf, saying, start } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { environmentOf } from "../../../src/cli/sub/job-command.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { addConsumer, askConsumer } from "../clients/consumer-admin.ts";
+import { emptyFolder, needs } from "./pseudo-terminal.ts";
+import { outcomeOf, saying, start } from "./support.ts";
 
 let broker: TestNode;
 let client: Jangada;

@@ -2,10 +2,10 @@
 import { getEventListeners } from "node:events";
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { Jangada, type JangadaError, type TopicMessage } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { answer, hangUp, playNode, saysNothing } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada, type JangadaError, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { answer, hangUp, playNode, saysNothing } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let client: Jangada;

@@ -1,5 +1,5 @@
 /** A load balancer in front of a real node. The test decides what happens to each write request. */
-import { type SeenRequest, node as standIn } from "../cli/support.js";
+import { type SeenRequest, node as standIn } from "../cli/support.ts";
 
 /** Handles one write request. Calling `pass` forwards it to the node, and returning undefined cuts the client's connection. */
 export type Handling = (pass: () => Promise<Response>, request: SeenRequest) => Promise<Response | undefined>;

@@ -1,10 +1,10 @@
 /** Tests the built files of the client, which apps copy, serve or load from a node. */
 import { readdirSync } from "node:fs";
 import { expect, it } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
 
 it("dist/client/follow-stream.js imports no other file, and a node serves it", async () => {
   const text = readText("dist/client/follow-stream.js");

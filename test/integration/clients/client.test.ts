@@ -5,9 +5,9 @@ import {
   Jangada,
   JangadaError,
   type TopicMessage,
-} from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { read } from "./reading.js";
+} from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let client: Jangada;

@@ -1,7 +1,7 @@
 /** Creates users, grants and tokens for client and page tests, over HTTP as an administrator. */
 import { randomBytes } from "node:crypto";
 import { SignJWT } from "jose";
-import { eventually } from "../../support/eventually.js";
+import { eventually } from "../../support/eventually.ts";
 
 export interface Account {
   readonly user: string;

@@ -4,11 +4,11 @@ import { getEventListeners } from "node:events";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada, type Job } from "../../../clients/js/src/index.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { hangUp, playNode, saysNothing } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada, type Job } from "../../../clients/js/src/index.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { hangUp, playNode, saysNothing } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let other: Jangada;

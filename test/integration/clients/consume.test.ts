@@ -1,11 +1,11 @@
 /** Tests the client's `consume` method and delayed publishes, against a real node and mock nodes. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { standIn } from "../cli/support.js";
-import { addConsumer, askConsumer } from "./consumer-admin.js";
-import { answer, hangUp, playNode } from "./played-node.js";
+import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { standIn } from "../cli/support.ts";
+import { addConsumer, askConsumer } from "./consumer-admin.ts";
+import { answer, hangUp, playNode } from "./played-node.ts";
 
 let node: TestNode;
 let client: Jangada;

@@ -1,4 +1,4 @@
-import { eventually } from "../../support/eventually.js";
+import { eventually } from "../../support/eventually.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

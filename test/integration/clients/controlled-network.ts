@@ -1,7 +1,7 @@
 /** Provides a client whose POST requests a test can delay, drop or respond to. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { onTestFinished } from "vitest";
-import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
+import { type ClientOptions, Jangada } from "../../../clients/js/src/index.ts";
 
 export type Deliver = () => Promise<Response>;
 /** Decides what happens to the client's `nth` POST, counted from 0. */

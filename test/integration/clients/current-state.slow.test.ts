@@ -1,11 +1,11 @@
 /** Tests that readers end up with the current retained values, or are told that they have missed messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { type ClientOptions, Jangada, type WatchedValues, Watcher } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin, KEY, tokenOf } from "./closed-node.js";
-import { numbers } from "./controlled-network.js";
-import { collect, read } from "./reading.js";
+import { type ClientOptions, Jangada, type WatchedValues, Watcher } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin, KEY, tokenOf } from "./closed-node.ts";
+import { numbers } from "./controlled-network.ts";
+import { collect, read } from "./reading.ts";
 
 const SOON = { timeout: 15_000 };
 let node: TestNode;

@@ -3,10 +3,10 @@ import { toStandardJsonSchema } from "@valibot/to-json-schema";
 import * as v from "valibot";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import * as z from "zod";
-import { defineTopics, Jangada, type OnInvalid, Watcher } from "../../../clients/js/src/index.js";
-import { specificityOf } from "../../../src/base/topic-names/specificity.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { read } from "./reading.js";
+import { defineTopics, Jangada, type OnInvalid, Watcher } from "../../../clients/js/src/index.ts";
+import { specificityOf } from "../../../src/base/topic-names/specificity.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { read } from "./reading.ts";
 
 const reading = z.object({ n: z.number(), unit: z.string().default("C") });
 const topics = defineTopics({

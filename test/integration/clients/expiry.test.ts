@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode } from "../../support/test-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 it("update with expiresSeconds sets the retained value's expiresAt, and can still clear the value", async () => {
   const node = await startTestNode();

@@ -1,13 +1,13 @@
 /** Tests how the client handles nodes that die, hang or refuse, and servers that are not nodes. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { type ConnectionState, Jangada } from "../../../clients/js/src/index.js";
-import { freePort } from "../../../load/lib/support.js";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { answer, hangUp, playNode, saysNothing, stream } from "./played-node.js";
-import { read } from "./reading.js";
+import { type ConnectionState, Jangada } from "../../../clients/js/src/index.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { answer, hangUp, playNode, saysNothing, stream } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 const PUBLISHED = { topic: "t", id: "1-0-a", offset: 0, timestamp: 1 };
 const committed = answer(201, PUBLISHED);

@@ -1,6 +1,6 @@
 /** Tests the delays of `followStream` with a fake clock. The file needs its own process because it counts timers. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { follow } from "./recorded-stream.js";
+import { follow } from "./recorded-stream.ts";
 
 beforeEach(() => void vi.spyOn(Math, "random").mockReturnValue(0));
 afterEach(() => {

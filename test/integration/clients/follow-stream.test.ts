@@ -1,13 +1,13 @@
 /** Tests `followStream` against a scripted server and a real node. */
 import { getEventListeners } from "node:events";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { eventParser } from "../../../clients/js/src/streams/event-parser.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { answer, type Deed, hangUp, playNode, stream } from "./played-node.js";
-import { follow } from "./recorded-stream.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { eventParser } from "../../../clients/js/src/streams/event-parser.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { answer, type Deed, hangUp, playNode, stream } from "./played-node.ts";
+import { follow } from "./recorded-stream.ts";
 
 const html = (status: number): Deed => answer(status, "<h1>Sorry</h1>", { "content-type": "text/html" });
 const first = stream("id: 1\ndata: a\n\nid: 2\ndata: incomplete\n", "ends");

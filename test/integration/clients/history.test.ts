@@ -1,9 +1,9 @@
 /** Tests the parts of the client's history API that an app needs to pass messages on to its pages: JSON, cursors and `notBefore`. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import * as z from "zod";
-import { type HistoryOptions, Jangada } from "../../../clients/js/src/index.js";
-import { Reply } from "../../../clients/js/src/publishing/requesting.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { type HistoryOptions, Jangada } from "../../../clients/js/src/index.ts";
+import { Reply } from "../../../clients/js/src/publishing/requesting.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 let node: TestNode;
 let client: Jangada;

@@ -3,8 +3,8 @@
  * counts timers, and timers from other test files would be counted too.
  */
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { type JobSource, pullJobs } from "../../../clients/js/src/jobs/pulling.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { type JobSource, pullJobs } from "../../../clients/js/src/jobs/pulling.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();

@@ -1,11 +1,11 @@
 /** Tests the client's stream features, such as replay, tickets and presence, against a real node and with lost connections. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { Jangada, type Presence, type TopicMessage } from "../../../clients/js/src/index.js";
-import { streamParser } from "../../../clients/js/src/streams/read-stream.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin } from "./closed-node.js";
-import { answer, type Deed, playNode, stream } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada, type Presence, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { streamParser } from "../../../clients/js/src/streams/read-stream.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin } from "./closed-node.ts";
+import { answer, type Deed, playNode, stream } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let admin: Admin;

@@ -1,10 +1,10 @@
 /** Tests how the client logs in. Cookies need a browser, so test/external/browser/cookies.test.ts tests them. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin, KEY, tokenOf } from "./closed-node.js";
-import { answer, playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { type ClientOptions, Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin, KEY, tokenOf } from "./closed-node.ts";
+import { answer, playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let admin: Admin;

@@ -1,11 +1,11 @@
 /** Tests administration through the client: consumers, failed jobs, delayed messages, users, grants, limits and issuers. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { balancer } from "./balancer.js";
-import { KEY, tokenOf } from "./closed-node.js";
-import { answer, hangUp, playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { balancer } from "./balancer.ts";
+import { KEY, tokenOf } from "./closed-node.ts";
+import { answer, hangUp, playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 const ROOT = { user: "root", password: "a long pässword" };
 

@@ -3,9 +3,9 @@
  * each warning is logged only once.
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { answer, playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { answer, playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 const throwing = (thrown: unknown) => vi.fn((): Promise<never> => Promise.reject(thrown));
 

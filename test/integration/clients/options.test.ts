@@ -1,8 +1,8 @@
 /** Tests how the client's mutating calls validate the options that untyped JavaScript can pass. */
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { defineTopics, Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { node as standIn } from "../cli/support.js";
+import { defineTopics, Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { node as standIn } from "../cli/support.ts";
 
 /** The client as a program without types sees it. */
 // biome-ignore lint/suspicious/noExplicitAny: the types would refuse every call of this file.

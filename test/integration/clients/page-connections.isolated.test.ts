@@ -1,12 +1,12 @@
 /** Tests that a page's subscriptions share one connection without disturbing each other, and that it notices sleep. */
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin } from "./closed-node.js";
-import { numbers } from "./controlled-network.js";
-import { type FakePage, fakePage } from "./fake-page.js";
-import { collect, read } from "./reading.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin } from "./closed-node.ts";
+import { numbers } from "./controlled-network.ts";
+import { type FakePage, fakePage } from "./fake-page.ts";
+import { collect, read } from "./reading.ts";
 
 const SOON = { timeout: 10_000 };
 let node: TestNode;

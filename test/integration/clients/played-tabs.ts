@@ -1,11 +1,11 @@
 /** Simulates the browser tabs of one site, with Web Locks, broadcast channels and an event stream whose messages are numbers. */
 
-import { Condition } from "../../../clients/js/src/base/condition.js";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import type { Locks } from "../../../clients/js/src/browser/page.js";
-import type { StreamItem } from "../../../clients/js/src/streams/stream-item.js";
-import type { ReadFrom } from "../../../clients/js/src/tabs/shared-stream.js";
-import { Tabs } from "../../../clients/js/src/tabs/tabs.js";
+import { Condition } from "../../../clients/js/src/base/condition.ts";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import type { Locks } from "../../../clients/js/src/browser/page.ts";
+import type { StreamItem } from "../../../clients/js/src/streams/stream-item.ts";
+import type { ReadFrom } from "../../../clients/js/src/tabs/shared-stream.ts";
+import { Tabs } from "../../../clients/js/src/tabs/tabs.ts";
 
 /** How often a node sends a keep-alive comment on an idle stream. */
 const COMMENT_PERIOD_MS = 15_000;

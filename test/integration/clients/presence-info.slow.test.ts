@@ -5,15 +5,15 @@ import {
   Jangada,
   type Presence,
   type SubscribeOptions,
-} from "../../../clients/js/src/index.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { GrownCluster } from "../cluster/grown-cluster.js";
-import { Admin } from "./closed-node.js";
-import { read } from "./reading.js";
+} from "../../../clients/js/src/index.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { GrownCluster } from "../cluster/grown-cluster.ts";
+import { Admin } from "./closed-node.ts";
+import { read } from "./reading.ts";
 
 const TOPIC = "online/ana";
 const WAIT = { timeout: 10_000 };

@@ -5,9 +5,9 @@
 import { createServer, type RequestListener, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { read } from "./reading.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { read } from "./reading.ts";
 
 const PREFIX = "/jangada";
 const closing: (() => unknown)[] = [];

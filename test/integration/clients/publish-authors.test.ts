@@ -1,9 +1,9 @@
 /** Tests that a call is sent only as the user that it began with, and the views of `client.as`. */
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
 import {
   connectTo,
   direct,
@@ -14,7 +14,7 @@ import {
   refuseConnection,
   slowFirst,
   textsAt,
-} from "./controlled-network.js";
+} from "./controlled-network.ts";
 
 let node: TestNode;
 let topic = "";

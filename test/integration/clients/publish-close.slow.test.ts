@@ -1,9 +1,9 @@
 /** Tests closing a client on a slow link while it has publishes that must be sent one by one. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { connectTo, freshJwt, numbers, outcomeOf, textsAt } from "./controlled-network.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { connectTo, freshJwt, numbers, outcomeOf, textsAt } from "./controlled-network.ts";
 
 async function publishThirty() {
   const { url } = await autoClose(startTestNode());

@@ -1,11 +1,11 @@
 /** Tests that the client stores each publish once and in order when the leader of a three-node cluster is killed. */
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada, type PublishOptions } from "../../../clients/js/src/index.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { deferred } from "../../support/deferred.js";
-import { numbers } from "./controlled-network.js";
+import { Jangada, type PublishOptions } from "../../../clients/js/src/index.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { deferred } from "../../support/deferred.ts";
+import { numbers } from "./controlled-network.ts";
 
 const MESSAGES = 2_500;
 const KINDS: Readonly<Record<string, (nth: number) => PublishOptions>> = {

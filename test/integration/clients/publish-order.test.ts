@@ -3,12 +3,12 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { queueFull, WriteQueue } from "../../../clients/js/src/writes/write-queue.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { Admin } from "./closed-node.js";
+import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { queueFull, WriteQueue } from "../../../clients/js/src/writes/write-queue.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { Admin } from "./closed-node.ts";
 import {
   connectTo,
   type Deliver,
@@ -19,7 +19,7 @@ import {
   outcomeOf,
   refuseConnection,
   slowFirst,
-} from "./controlled-network.js";
+} from "./controlled-network.ts";
 
 let node: TestNode;
 let topic = "";

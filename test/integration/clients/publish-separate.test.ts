@@ -1,10 +1,10 @@
 /** Tests how the client batches publishes that have different idempotency keys or options, and which publishes it cannot batch. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { AdmissionControl } from "../../../src/replica/admission/admission.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin } from "./closed-node.js";
+import { Jangada, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { AdmissionControl } from "../../../src/replica/admission/admission.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin } from "./closed-node.ts";
 import {
   connectTo,
   direct,
@@ -13,7 +13,7 @@ import {
   numbers,
   outcomeOf,
   slowFirst,
-} from "./controlled-network.js";
+} from "./controlled-network.ts";
 
 let node: TestNode;
 let topic = "";

@@ -3,10 +3,10 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import * as z from "zod";
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
 import {
   connectTo,
   type Deliver,
@@ -18,7 +18,7 @@ import {
   outcomeOf,
   slowFirst,
   textsAt,
-} from "./controlled-network.js";
+} from "./controlled-network.ts";
 
 let node: TestNode;
 let topic = "";

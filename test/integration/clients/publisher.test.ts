@@ -1,10 +1,10 @@
 /** Tests the client's `publisher` option, and the verified users of presence lists. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { Jangada, type Presence, type PublisherOptions } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin, KEY, tokenOf } from "./closed-node.js";
-import { read } from "./reading.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { Jangada, type Presence, type PublisherOptions } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin, KEY, tokenOf } from "./closed-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let root: Jangada;

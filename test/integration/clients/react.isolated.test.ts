@@ -6,11 +6,11 @@ import { createElement, type ReactNode, StrictMode } from "react";
 import { renderToString } from "react-dom/server";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { defineTopics, Jangada } from "../../../clients/js/src/index.js";
-import { JangadaProvider, useMessages, usePresence, useRetained } from "../../../clients/js/src/react.js";
-import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.js";
-import { builtFile } from "../../../load/lib/paths.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { defineTopics, Jangada } from "../../../clients/js/src/index.ts";
+import { JangadaProvider, useMessages, usePresence, useRetained } from "../../../clients/js/src/react.ts";
+import { announceLoginChange } from "../../../clients/js/src/tabs/login-changes.ts";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 let node: TestNode;
 let window: Window;

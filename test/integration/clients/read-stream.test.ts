@@ -1,10 +1,10 @@
 /** Tests reading a node's event stream: the positions that keep-alive comments carry, and reconnecting during retained messages. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { readStream } from "../../../clients/js/src/streams/read-stream.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { readStream } from "../../../clients/js/src/streams/read-stream.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 const REQUEST = { filters: ["t"], retained: false, credentials: {}, signal: undefined };
 

@@ -1,9 +1,9 @@
 /** Tests how subscriptions continue when a page gets a token with other grants. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { Jangada, type SubscribeOptions, type TopicMessage } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin, KEY, tokenOf } from "./closed-node.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { Jangada, type SubscribeOptions, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin, KEY, tokenOf } from "./closed-node.ts";
 
 let node: TestNode;
 let admin: Admin;

@@ -1,5 +1,5 @@
 import { onTestFinished } from "vitest";
-import { type FollowOptions, followStream, type StreamUrl } from "../../../clients/js/src/follow-stream.js";
+import { type FollowOptions, followStream, type StreamUrl } from "../../../clients/js/src/follow-stream.ts";
 
 /** Follows a stream until the test ends, and records its messages, its connection states and how it ended. */
 export function follow(url: StreamUrl, options: FollowOptions = {}) {

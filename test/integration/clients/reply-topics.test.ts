@@ -1,10 +1,10 @@
 /** Tests that a caller cannot misuse a responder's write permissions by choosing the response topic. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada, type RespondOptions, type TopicMessage } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { answer, playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada, type RespondOptions, type TopicMessage } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { answer, playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 const ROOT = { user: "root", password: "root's password" };
 const ANA = { user: "ana", password: "ana's password" };

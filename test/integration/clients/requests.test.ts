@@ -1,10 +1,10 @@
 /** Tests the client's methods `request`, `respond` and `reply`, against a real node and mock nodes. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada, type RequestHandler, type RespondOptions } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { addConsumer } from "./consumer-admin.js";
-import { answer, hangUp, playNode } from "./played-node.js";
-import { read } from "./reading.js";
+import { Jangada, type RequestHandler, type RespondOptions } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { addConsumer } from "./consumer-admin.ts";
+import { answer, hangUp, playNode } from "./played-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let client: Jangada;

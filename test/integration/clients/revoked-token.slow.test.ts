@@ -1,11 +1,11 @@
 /** Tests how the client's subscriptions and publishes continue when a real node revokes their token. */
 import { randomUUID } from "node:crypto";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Admin, KEY, tokenOf } from "./closed-node.js";
-import { read } from "./reading.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Admin, KEY, tokenOf } from "./closed-node.ts";
+import { read } from "./reading.ts";
 
 const REVOKED = { code: "login_failed", status: 401, message: expect.stringContaining("revoked") };
 

@@ -1,9 +1,9 @@
 /** Tests payload validation with a Standard Schema, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { Jangada, type JangadaError, type Schema } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { read } from "./reading.js";
+import { Jangada, type JangadaError, type Schema } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { read } from "./reading.ts";
 
 let node: TestNode;
 let client: Jangada;

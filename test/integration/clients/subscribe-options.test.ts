@@ -1,8 +1,8 @@
 /** Tests subscriptions with the `latest` option or with many filters. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 const ROOMS = Array.from({ length: 1_000 }, (_, number) => `organisations/example/rooms/${number}`);
 

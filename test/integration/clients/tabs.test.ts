@@ -1,9 +1,9 @@
 /** Tests browser tabs that share one connection to a stream. Every tab must get each message once and in order. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { whilePageActive } from "../../../clients/js/src/streams/page-lifecycle.js";
-import type { Cursor } from "../../../clients/js/src/streams/stream-item.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { PlayedSite, type PlayedTab } from "./played-tabs.js";
+import { whilePageActive } from "../../../clients/js/src/streams/page-lifecycle.ts";
+import type { Cursor } from "../../../clients/js/src/streams/stream-item.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { PlayedSite, type PlayedTab } from "./played-tabs.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"] });

@@ -1,10 +1,10 @@
 /** Tests conditions, patches, updates, schedules and job transactions, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada, type Job } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { balancer, losingFirstAnswers } from "./balancer.js";
-import { addConsumer, askConsumer } from "./consumer-admin.js";
-import { answer, hangUp, playNode, stream } from "./played-node.js";
+import { Jangada, type Job } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { balancer, losingFirstAnswers } from "./balancer.ts";
+import { addConsumer, askConsumer } from "./consumer-admin.ts";
+import { answer, hangUp, playNode, stream } from "./played-node.ts";
 
 let node: TestNode;
 let client: Jangada;

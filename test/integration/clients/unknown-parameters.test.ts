@@ -1,7 +1,7 @@
 /** Tests the client against a node that ignores an option of a stream, as release 1.3.0 does with `watch`. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { answer, type Deed, playNode, stream } from "./played-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { answer, type Deed, playNode, stream } from "./played-node.ts";
 
 const listing =
   (unknown: string, deed: Deed): Deed =>

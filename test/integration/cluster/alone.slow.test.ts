@@ -1,9 +1,9 @@
 /** Tests stopping the last running node of three while a client waits for an acknowledgement, which that node cannot give alone. */
 import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
 
 it("a node without a majority exits with 0 on SIGTERM and does not acknowledge a pending publish", async () => {
   const directory = temporaryDirectory("alone-test");

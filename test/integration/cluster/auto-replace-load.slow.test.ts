@@ -1,9 +1,9 @@
 /** Runs one round of `npm run campaign faults -- --only auto-replaced`, in which members lose their disks under load. */
 import { expect, it } from "vitest";
-import { runAutoReplaced } from "../../../load/campaigns/faults/members.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { runAutoReplaced } from "../../../load/campaigns/faults/members.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 it("no acknowledged message is lost while each member in turn loses its disk", {
   timeout: 240_000,

@@ -1,14 +1,14 @@
 /** Tests that `--auto-replace` lets a member that has lost its data directory rejoin the cluster, without a change to its flags. */
 import { renameSync, writeFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { dryRunNode } from "../../../src/node/check.js";
-import { startNode } from "../../../src/node/node.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { run } from "../cli/in-process.js";
-import { overviewAt } from "../retention/support.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { dryRunNode } from "../../../src/node/check.ts";
+import { startNode } from "../../../src/node/node.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { run } from "../cli/in-process.ts";
+import { overviewAt } from "../retention/support.ts";
 
-import { type Machine, machine, WAIT } from "./machine.js";
+import { type Machine, machine, WAIT } from "./machine.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -1,8 +1,8 @@
 /** Tests a copy of a member that starts at another address, with the original running and with it stopped. */
 import { cpSync } from "node:fs";
 import { expect, test, vi } from "vitest";
-import { publishMessage } from "../../support/http-calls.js";
-import { type Machine, machine, WAIT } from "./machine.js";
+import { publishMessage } from "../../support/http-calls.ts";
+import { type Machine, machine, WAIT } from "./machine.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -4,18 +4,18 @@
  */
 
 import { expect, it } from "vitest";
-import { killAll } from "../../../load/campaigns/faults/power.js";
+import { killAll } from "../../../load/campaigns/faults/power.ts";
 import {
   faultRound,
   KILL_LEADER,
   PARTITION,
   PAUSE_LEADER,
-} from "../../../load/campaigns/faults/single-faults.js";
-import { type Conditions, runCourse } from "../../../load/campaigns/harness/scenario.js";
-import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
-import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { sample } from "../../support/effort.js";
+} from "../../../load/campaigns/faults/single-faults.ts";
+import { type Conditions, runCourse } from "../../../load/campaigns/harness/scenario.ts";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.ts";
+import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { sample } from "../../support/effort.ts";
 
 const SEED = 3;
 const TIMEOUT_MS = 240_000;

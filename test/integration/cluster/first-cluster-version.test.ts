@@ -1,10 +1,10 @@
 /** Tests that a new node supports every feature as soon as it reports that it is ready. */
 import { expect, it, vi } from "vitest";
-import { ClusterVersions } from "../../../cluster/cluster-versions.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { overviewAt } from "../retention/support.js";
+import { ClusterVersions } from "../../../cluster/cluster-versions.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { overviewAt } from "../retention/support.ts";
 
 it("a new node becomes ready only at the newest cluster version, even if a member is slow to report its own", async () => {
   const limits = vi.spyOn(ClusterVersions.prototype, "limits").mockResolvedValueOnce(new Map([["1", null]]));

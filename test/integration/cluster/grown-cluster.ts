@@ -1,10 +1,10 @@
 /** Runs a cluster in the test's process. Node 1 starts alone, and the others join it. The cluster is closed when the test ends. */
 import { join } from "node:path";
-import { freePort } from "../../../load/lib/support.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 export class GrownCluster {
   readonly warnings: string[] = [];

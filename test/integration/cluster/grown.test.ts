@@ -1,8 +1,8 @@
 /** Tests that a node that joins a single node can serve the messages that were stored before it joined. */
 import { afterEach, expect, it } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { postMessage } from "../../support/http-calls.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 const nodes: TestNode[] = [];
 afterEach(async () => {

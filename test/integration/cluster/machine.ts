@@ -2,14 +2,14 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import type { StartupProgress } from "../../../src/node/lifecycle.js";
-import { type RunningNode, startNode } from "../../../src/node/node.js";
-import type { NodeStatus } from "../../../src/replica/broker.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { middle, server } from "../tls/certificates.js";
-import { type Line, loggerInto } from "../tls/support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import type { StartupProgress } from "../../../src/node/lifecycle.ts";
+import { type RunningNode, startNode } from "../../../src/node/node.ts";
+import type { NodeStatus } from "../../../src/replica/broker.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { middle, server } from "../tls/certificates.ts";
+import { type Line, loggerInto } from "../tls/support.ts";
 
 export const WAIT = { timeout: 30_000 };
 

@@ -1,10 +1,10 @@
 /** Tests --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
 import { expect, it, vi } from "vitest";
-import { ClusterVersions } from "../../../cluster/cluster-versions.js";
-import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { overviewAt, publishTo } from "../retention/support.js";
-import { GrownCluster } from "./grown-cluster.js";
+import { ClusterVersions } from "../../../cluster/cluster-versions.ts";
+import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { overviewAt, publishTo } from "../retention/support.ts";
+import { GrownCluster } from "./grown-cluster.ts";
 
 const LIMIT = "--max-cluster-version=11";
 

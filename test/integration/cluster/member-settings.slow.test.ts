@@ -1,12 +1,12 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { encodeIdentity } from "../../../src/replica/directory/node-identity.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { run } from "../cli/in-process.js";
-import { Api } from "../consumers/api.js";
-import { overviewAt } from "../retention/support.js";
-import { GrownCluster } from "./grown-cluster.js";
+import { encodeIdentity } from "../../../src/replica/directory/node-identity.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { run } from "../cli/in-process.ts";
+import { Api } from "../consumers/api.ts";
+import { overviewAt } from "../retention/support.ts";
+import { GrownCluster } from "./grown-cluster.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -1,8 +1,8 @@
 /** Tests restarting several nodes at new peer addresses at once, which makes the addresses in their Raft logs outdated. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 const IDS = ["1", "2", "3"];
 const SEGMENT_BYTES = 8 * 1024 * 1024;

@@ -1,11 +1,11 @@
 /** Tests an MQTT subscription that starts with stored history, on three real nodes and an edge. */
 import { expect, it, onTestFinished } from "vitest";
-import { ClientStore, StrictClient } from "../../../load/campaigns/harness/strict-client.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { until } from "../../support/until.js";
+import { ClientStore, StrictClient } from "../../../load/campaigns/harness/strict-client.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { until } from "../../support/until.ts";
 
 const STORED = 2_000;
 const LAST = 1_800;

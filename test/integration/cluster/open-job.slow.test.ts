@@ -3,10 +3,10 @@
 import { connect, type Socket } from "node:net";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
-import { type Address, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { sample } from "../../support/effort.js";
-import { packet, RawClient, text } from "../mqtt/support/raw-client.js";
+import { type Address, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { sample } from "../../support/effort.ts";
+import { packet, RawClient, text } from "../mqtt/support/raw-client.ts";
 
 const JOBS = sample(68_001, 80_001);
 const PATIENCE = { timeout: 100_000, interval: 50 };

@@ -2,9 +2,9 @@
 import { cpSync, existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { publishMessage } from "../../support/http-calls.js";
-import { run } from "../cli/in-process.js";
-import { type Machine, machine, WAIT } from "./machine.js";
+import { publishMessage } from "../../support/http-calls.ts";
+import { run } from "../cli/in-process.ts";
+import { type Machine, machine, WAIT } from "./machine.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -1,10 +1,10 @@
 /** Tests the proxy that simulates network partitions between nodes. It holds data back during a partition, and delivers it afterwards. */
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
-import { delay, waitUntil } from "../../../load/lib/support.js";
-import { type Cut, LoopbackTestbed, type Place } from "../../../load/lib/testbed.js";
-import { PATIENCE_MS, until } from "../../support/until.js";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.ts";
+import { delay, waitUntil } from "../../../load/lib/support.ts";
+import { type Cut, LoopbackTestbed, type Place } from "../../../load/lib/testbed.ts";
+import { PATIENCE_MS, until } from "../../support/until.ts";
 
 const QUIET_MS = 50;
 

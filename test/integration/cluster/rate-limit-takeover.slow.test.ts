@@ -1,10 +1,10 @@
 /** Tests on three real nodes that a rate-limited device loses nothing when it returns to another node. */
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { jangada } from "../cli/in-process.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { jangada } from "../cli/in-process.ts";
 
 const READINGS = Array.from({ length: 200 }, (_, i) => String(i));
 

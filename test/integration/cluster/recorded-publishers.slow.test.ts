@@ -3,13 +3,13 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { sendJson } from "../../support/http-calls.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { nodeIn, said } from "../backup/support.js";
-import { run } from "../cli/in-process.js";
-import { overviewAt } from "../retention/support.js";
-import { GrownCluster } from "./grown-cluster.js";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { sendJson } from "../../support/http-calls.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { nodeIn, said } from "../backup/support.ts";
+import { run } from "../cli/in-process.ts";
+import { overviewAt } from "../retention/support.ts";
+import { GrownCluster } from "./grown-cluster.ts";
 
 const OFF = "--no-record-publishers";
 

@@ -1,14 +1,14 @@
 /** Follows the steps of docs/operations/secret-rotation.md under load, with three members, a worker process and an edge. */
 import { readFileSync, rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/client.js";
-import { ClusterNode, type ClusterStatus } from "../../../load/lib/cluster-node.js";
-import { edgeFlags } from "../../../load/lib/server.js";
-import { delay } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { JOIN_PROOF_HEADER, joinProof } from "../../../src/services/security/join-proof.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { edgeOf, secretFile } from "../edges/stage.js";
+import { Jangada } from "../../../clients/js/src/client.ts";
+import { ClusterNode, type ClusterStatus } from "../../../load/lib/cluster-node.ts";
+import { edgeFlags } from "../../../load/lib/server.ts";
+import { delay } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { JOIN_PROOF_HEADER, joinProof } from "../../../src/services/security/join-proof.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { edgeOf, secretFile } from "../edges/stage.ts";
 
 const OLD = "o".repeat(32);
 const NEW = "n".repeat(32);

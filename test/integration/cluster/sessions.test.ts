@@ -5,11 +5,11 @@
  */
 
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { MOVES, type Move, runMoves } from "../../../load/campaigns/sessions/moves.js";
-import { runWills } from "../../../load/campaigns/sessions/wills.js";
-import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { sample } from "../../support/effort.js";
+import { MOVES, type Move, runMoves } from "../../../load/campaigns/sessions/moves.ts";
+import { runWills } from "../../../load/campaigns/sessions/wills.ts";
+import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { sample } from "../../support/effort.ts";
 
 const SEED = 4;
 

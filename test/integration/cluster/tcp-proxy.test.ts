@@ -3,15 +3,15 @@
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
-import type { Address } from "../../../load/lib/server.js";
-import { delay } from "../../../load/lib/support.js";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { needsLinux } from "../../support/linux.js";
-import { until } from "../../support/until.js";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.ts";
+import type { Address } from "../../../load/lib/server.ts";
+import { delay } from "../../../load/lib/support.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { until } from "../../support/until.ts";
 
 const echoServer = (port = 0) =>
   listening(

@@ -1,13 +1,13 @@
 /** Tests restarting a cluster's first node, which the others joined, with the same command after it has lost its disk. */
 import { rmSync } from "node:fs";
 import { expect, it, vi } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { startNode } from "../../../src/node/node.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { publishTo } from "../retention/support.js";
-import { GrownCluster } from "./grown-cluster.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { startNode } from "../../../src/node/node.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { publishTo } from "../retention/support.ts";
+import { GrownCluster } from "./grown-cluster.ts";
 
 it.each(["--peer-port", "--initial-cluster"])(
   "a cluster's first node, started with %s, refuses to create a second cluster after losing its disk",

@@ -1,8 +1,8 @@
 /** Calls the consumer routes of one node as one user. */
 import { expect } from "vitest";
-import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
-import { eventually } from "../../support/eventually.js";
-import { ask, type Headers } from "../http/access/closed-host.js";
+import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ask, type Headers } from "../http/access/closed-host.ts";
 
 export interface Job {
   readonly id: string;

@@ -1,7 +1,7 @@
 /** Tests that the consumer routes refuse invalid input with a 4xx that names the cause, and change nothing. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, receiptsOf } from "./api.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, receiptsOf } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,7 +1,7 @@
 /** Tests job workers that pull from different nodes of a cluster of real processes. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { headersOf, Stage, tokenOf, urlOf } from "../access/matrix-stage.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { headersOf, Stage, tokenOf, urlOf } from "../access/matrix-stage.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 let stage: Stage;
 let one: Api;

@@ -1,10 +1,10 @@
 /** Tests that a node that starts on a copied data directory pauses its webhooks, and reports that to the operator. */
 import { cpSync } from "node:fs";
 import { expect, it } from "vitest";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { node as endpoint } from "../cli/support.js";
-import { type Logged, started } from "../edges/stage.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { node as endpoint } from "../cli/support.ts";
+import { type Logged, started } from "../edges/stage.ts";
 
 async function change({ url }: Logged, method: string, name: string, settings: object): Promise<void> {
   const headers = { "content-type": "application/json" };

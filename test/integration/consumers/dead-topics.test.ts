@@ -1,12 +1,12 @@
 /** Tests that clients can read a consumer's dead letters from the topic `$dead/NAME`, but cannot write to that topic. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { Api, payloadsOf } from "./api.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { Api, payloadsOf } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

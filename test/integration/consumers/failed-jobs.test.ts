@@ -1,7 +1,7 @@
 /** Tests listing the jobs that have failed, and retrying (redriving) or discarding one of them. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

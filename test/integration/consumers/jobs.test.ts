@@ -1,8 +1,8 @@
 /** Tests the lifecycle of jobs on a real node, over HTTP. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { RawConnection } from "../../support/raw-http.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { RawConnection } from "../../support/raw-http.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

@@ -4,12 +4,12 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { consumerTable } from "../../../src/cli/top/overview-text.js";
-import { type OverviewReport, shapes } from "../../../src/services/overview/base/report.js";
-import { CONSUMERS_IN_METRICS } from "../../../src/services/overview/metrics/consumer-metrics.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, receiptsOf } from "./api.js";
+import { consumerTable } from "../../../src/cli/top/overview-text.ts";
+import { type OverviewReport, shapes } from "../../../src/services/overview/base/report.ts";
+import { CONSUMERS_IN_METRICS } from "../../../src/services/overview/metrics/consumer-metrics.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, receiptsOf } from "./api.ts";
 
 /** A webhook endpoint that responds with the status in its path. */
 const endpoint = createServer((request, response) => response.writeHead(Number(request.url?.slice(1))).end());

@@ -1,11 +1,11 @@
 /** Tests who may pull from, view and manage a consumer, and that a consumer's secrets are not revealed. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { createLogger } from "../../../src/base/runtime/logger.js";
-import { readLocalSecret } from "../../../src/services/security/local-secret.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { createLogger } from "../../../src/base/runtime/logger.ts";
+import { readLocalSecret } from "../../../src/services/security/local-secret.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 const log: string[] = [];
 let node: TestNode;

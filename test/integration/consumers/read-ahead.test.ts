@@ -1,10 +1,10 @@
 /** Tests the cost of a worker that sends its next pull together with an acknowledgement. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import { startTestNode } from "../../support/test-node.js";
-import { Api, receiptsOf } from "./api.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { Api, receiptsOf } from "./api.ts";
 
 /** Returns a function that writes a request synchronously, so that the test decides when it arrives. */
 async function connect(port: number) {

@@ -1,11 +1,11 @@
 /** Tests that retention keeps a consumer's unfinished jobs and dead letters, up to the size limit that also applies to sessions. */
 
 import { afterEach, expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { eventually } from "../../support/eventually.js";
-import { ageMessages } from "../../support/log-time.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api, payloadsOf } from "./api.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ageMessages } from "../../support/log-time.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api, payloadsOf } from "./api.ts";
 
 let node: TestNode;
 afterEach(() => node.close());

@@ -1,8 +1,8 @@
 /** Tests a webhook's retry settings: how `giveUpSeconds` is stored, and that `ownRetries` shows a change from the defaults. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { receiver } from "../../support/endpoints.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "./api.js";
+import { receiver } from "../../support/endpoints.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

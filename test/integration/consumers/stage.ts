@@ -1,10 +1,10 @@
 /** A node with users, for the tests of who may work on jobs and reply to requests. */
 import { expect } from "vitest";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { run } from "../cli/in-process.js";
-import { asLocalAdministrator, type Logged, type Settings, started } from "../edges/stage.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
-import { Api } from "./api.js";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { run } from "../cli/in-process.ts";
+import { asLocalAdministrator, type Logged, type Settings, started } from "../edges/stage.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
+import { Api } from "./api.ts";
 
 export class Site {
   readonly node: Logged;

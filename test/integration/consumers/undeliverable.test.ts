@@ -1,12 +1,12 @@
 /** Tests that a redrive or a discard reports only what it achieves, and that a redrive loses no dead letter. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { autoClose } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,12 +1,12 @@
 /** Tests that a consumer's messages wait for a permission, and what they cost and show meanwhile. */
 import { expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
-import { connectBridge, sideAt } from "../bridge/support.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
-import { Api, payloadsOf, receiptsOf } from "./api.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { connectBridge, sideAt } from "../bridge/support.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
+import { Api, payloadsOf, receiptsOf } from "./api.ts";
 
 const SMALL = { messageSegmentBytes: 200_000, retentionBytes: 500_000, sessionBacklogBytes: 500_000 };
 

@@ -1,10 +1,10 @@
 /** Tests that reading a consumer's topics does not allow working on its jobs, and that adding it again loosens nothing. */
 import { expect, it } from "vitest";
-import { clientAt } from "../edges/stage.js";
-import { PASSWORD } from "../http/access/closed-host.js";
-import { root as authority } from "../tls/certificates.js";
-import { Api, payloadsOf } from "./api.js";
-import { Site } from "./stage.js";
+import { clientAt } from "../edges/stage.ts";
+import { PASSWORD } from "../http/access/closed-host.ts";
+import { root as authority } from "../tls/certificates.ts";
+import { Api, payloadsOf } from "./api.ts";
+import { Site } from "./stage.ts";
 
 it("a reader can neither pull nor acknowledge, extend or fail a job, also in a transaction", async () => {
   const site = await Site.start();

@@ -3,14 +3,14 @@
  * nodes, it damages every kind of file in every way, `rounds` times each. It exits with 1 if a check fails.
  */
 
-import { inDirectory } from "../../../load/campaigns/harness/campaign.js";
-import { type Course, runCourse } from "../../../load/campaigns/harness/scenario.js";
-import { Options } from "../../../load/lib/options.js";
-import { runMain, seededRandom } from "../../../load/lib/support.js";
-import { ArmedTestbed } from "../crash-places/group.js";
-import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
-import { corruptionRound, type Outcome } from "./round.js";
-import { trimOnAll } from "./trimmed.js";
+import { inDirectory } from "../../../load/campaigns/harness/campaign.ts";
+import { type Course, runCourse } from "../../../load/campaigns/harness/scenario.ts";
+import { Options } from "../../../load/lib/options.ts";
+import { runMain, seededRandom } from "../../../load/lib/support.ts";
+import { ArmedTestbed } from "../crash-places/group.ts";
+import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.ts";
+import { corruptionRound, type Outcome } from "./round.ts";
+import { trimOnAll } from "./trimmed.ts";
 
 /** The number of messages to publish before the first damage, so that full message files and snapshots exist. */
 const FILLED = 4_000;

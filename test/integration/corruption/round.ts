@@ -5,12 +5,12 @@
  */
 
 import { readFileSync } from "node:fs";
-import { keyInPayload, parseKey, payloadOf } from "../../../load/campaigns/harness/history.js";
-import type { Course } from "../../../load/campaigns/harness/scenario.js";
-import { LOAD_TOPICS } from "../../../load/campaigns/harness/trial.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { HttpConnection, readHistory } from "../../../load/lib/http-client.js";
-import { type Damage, damageOne, type FileKind } from "./damage.js";
+import { keyInPayload, parseKey, payloadOf } from "../../../load/campaigns/harness/history.ts";
+import type { Course } from "../../../load/campaigns/harness/scenario.ts";
+import { LOAD_TOPICS } from "../../../load/campaigns/harness/trial.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { HttpConnection, readHistory } from "../../../load/lib/http-client.ts";
+import { type Damage, damageOne, type FileKind } from "./damage.ts";
 
 export type Outcome = "no such file" | "went on" | "stopped" | "refused reads";
 

@@ -6,16 +6,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "mqtt";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { freePort } from "../../../load/lib/support.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import type { DamageReport } from "../../../src/services/overview/health/damage.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { run as runProcess } from "../cli/support.js";
-import { clientAt } from "../edges/stage.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import type { DamageReport } from "../../../src/services/overview/health/damage.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { run as runProcess } from "../cli/support.ts";
+import { clientAt } from "../edges/stage.ts";
 
 /** Padding that makes three messages fill a file. It cannot be compressed, so a test can find a message's text on disk. */
 const NOISE = noise(20_000);

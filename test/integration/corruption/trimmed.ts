@@ -4,11 +4,11 @@
  */
 
 import { readdirSync } from "node:fs";
-import type { Course } from "../../../load/campaigns/harness/scenario.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../../../load/lib/http-client.js";
-import { waitUntil } from "../../../load/lib/support.js";
-import { FILE_KINDS } from "./damage.js";
+import type { Course } from "../../../load/campaigns/harness/scenario.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { HttpConnection, topicPath } from "../../../load/lib/http-client.ts";
+import { waitUntil } from "../../../load/lib/support.ts";
+import { FILE_KINDS } from "./damage.ts";
 
 const TOPIC = "trimmed";
 const KEPT_BYTES = 1_000;

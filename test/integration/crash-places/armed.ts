@@ -1,6 +1,6 @@
 /** Helps to start node.ts, a test program that kills itself at a chosen place in the code (a crash point), and to parse its output. */
-import { withVariables } from "../../../load/campaigns/faults/tool-testbed.js";
-import { builtFile } from "../../../load/lib/paths.js";
+import { withVariables } from "../../../load/campaigns/faults/tool-testbed.ts";
+import { builtFile } from "../../../load/lib/paths.ts";
 
 /** Says when a node must kill itself: on reaching the place in the code named `point` for the `ordinal`-th time. */
 export interface Aim {

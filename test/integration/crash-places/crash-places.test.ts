@@ -3,12 +3,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeEach, describe, expect, test } from "vitest";
-import { CRASH_POINTS } from "../../../cluster/ready-loop.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { sample } from "../../support/effort.js";
-import { needsLinux } from "../../support/linux.js";
-import { SingleNode } from "./single.js";
-import { Table } from "./table.js";
+import { CRASH_POINTS } from "../../../cluster/ready-loop.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { sample } from "../../support/effort.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { SingleNode } from "./single.ts";
+import { Table } from "./table.ts";
 
 /** How long to wait for a crash. It is generous, because the node reaches every point below but a busy machine delays that. */
 const LOAD_MS_MAX = 60_000;

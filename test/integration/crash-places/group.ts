@@ -10,11 +10,11 @@ import {
   type Course,
   runCourse,
   type ScenarioReport,
-} from "../../../load/campaigns/harness/scenario.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { waitUntil } from "../../../load/lib/support.js";
-import { LoopbackTestbed, type Place } from "../../../load/lib/testbed.js";
-import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
+} from "../../../load/campaigns/harness/scenario.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { waitUntil } from "../../../load/lib/support.ts";
+import { LoopbackTestbed, type Place } from "../../../load/lib/testbed.ts";
+import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.ts";
 
 const HIT_TIMEOUT_MS = 6_000;
 const POLL_MS = 10;

@@ -5,14 +5,14 @@
  * and in a cluster of three. It exits with 1 if a check fails, or if a point in `CRASH_POINTS` was never reached.
  */
 
-import { CRASH_POINTS } from "../../../cluster/ready-loop.js";
-import { Campaign, inDirectory } from "../../../load/campaigns/harness/campaign.js";
-import { Options } from "../../../load/lib/options.js";
-import { removeDirectory, runMain, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
-import type { Aim } from "./armed.js";
-import { ArmedTestbed, type GroupConditions, pointsOfGroup, runGroup } from "./group.js";
-import { SingleNode } from "./single.js";
-import { type Scope, Table } from "./table.js";
+import { CRASH_POINTS } from "../../../cluster/ready-loop.ts";
+import { Campaign, inDirectory } from "../../../load/campaigns/harness/campaign.ts";
+import { Options } from "../../../load/lib/options.ts";
+import { removeDirectory, runMain, seededRandom, temporaryDirectory } from "../../../load/lib/support.ts";
+import type { Aim } from "./armed.ts";
+import { ArmedTestbed, type GroupConditions, pointsOfGroup, runGroup } from "./group.ts";
+import { SingleNode } from "./single.ts";
+import { type Scope, Table } from "./table.ts";
 
 const DISCOVERY_MS = 5_000;
 /** The number of crashes to try on one cluster. It is small because each round rereads all messages, so later rounds get slower. */

@@ -7,10 +7,10 @@
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { resolve } from "node:path";
-import { runNode } from "../../../src/cli/serve/run-node.js";
-import { loadConfig } from "../../../src/config/config.js";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import type { StateStoreChange } from "../../../src/store/state/state-store.js";
+import { runNode } from "../../../src/cli/serve/run-node.ts";
+import { loadConfig } from "../../../src/config/config.ts";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
+import type { StateStoreChange } from "../../../src/store/state/state-store.ts";
 
 /** Small file sizes, so that one second of load causes every kind of file operation. */
 const SIZES = { logSegmentBytes: 96 * 1024, messageSegmentBytes: 96 * 1024, snapshotLogBytes: 128 * 1024 };

@@ -3,13 +3,13 @@
  * point). The normal program then starts on the same data directory, and is checked through its public interfaces.
  */
 
-import { messageOf, type Violation } from "../../../load/campaigns/harness/campaign.js";
-import { checkStore } from "../../../load/campaigns/harness/checker.js";
-import { History } from "../../../load/campaigns/harness/history.js";
-import { readStore } from "../../../load/campaigns/harness/inspect.js";
-import { publisherMix, publishFor } from "../../../load/campaigns/harness/publishers.js";
-import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
-import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
+import { messageOf, type Violation } from "../../../load/campaigns/harness/campaign.ts";
+import { checkStore } from "../../../load/campaigns/harness/checker.ts";
+import { History } from "../../../load/campaigns/harness/history.ts";
+import { readStore } from "../../../load/campaigns/harness/inspect.ts";
+import { publisherMix, publishFor } from "../../../load/campaigns/harness/publishers.ts";
+import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.ts";
+import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.ts";
 
 const TOPICS = ["crash/a", "crash/b", "crash/c/deep/er", "crash/praça"];
 /** A node reaches every reachable point within this time, unless the machine is very busy. */

@@ -1,5 +1,5 @@
 /** Collects a campaign's results for each crash point, separately for a single node and for a cluster of three. */
-import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.js";
+import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.ts";
 
 export type Scope = "one node" | "one of three";
 

@@ -2,15 +2,15 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { freePort } from "../../../load/lib/support.js";
-import { jsonOf } from "../../support/answers.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { publishMessage, sendJson, urlOf } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { run } from "../cli/in-process.js";
-import { edgeOf, started } from "../edges/stage.js";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { jsonOf } from "../../support/answers.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { publishMessage, sendJson, urlOf } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { run } from "../cli/in-process.ts";
+import { edgeOf, started } from "../edges/stage.ts";
 
 const REASON = /acked is for a single node, because/;
 

@@ -5,9 +5,9 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { type HistoryRecord, HttpConnection, readHistory, topicPath } from "../../../load/lib/http-client.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { type HistoryRecord, HttpConnection, readHistory, topicPath } from "../../../load/lib/http-client.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 /** Publishes the payloads in sequence and returns their event ids. */
 async function publish({ http }: Server, payloads: readonly string[]): Promise<string[]> {

@@ -3,8 +3,8 @@
  * its public interfaces. `npm run campaign crash` is the long version.
  */
 import { describe, expect, it } from "vitest";
-import { runCampaign } from "../../../load/campaigns/crash/campaign.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { runCampaign } from "../../../load/campaigns/crash/campaign.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 const ROUNDS = 2;
 const PUBLISHES = 2_000;

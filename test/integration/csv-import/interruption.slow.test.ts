@@ -1,12 +1,12 @@
 /** Tests a CSV import's progress line, and what has been stored when a signal interrupts the import. */
 import { readdirSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { testDirectory } from "../../support/cleanup.js";
-import { deferred } from "../../support/deferred.js";
-import { node as httpServer, json, outcomeOf, start } from "../cli/support.js";
-import { started } from "../edges/stage.js";
-import { minutes } from "../imported-readings/support.js";
-import { importFile } from "./support.js";
+import { testDirectory } from "../../support/cleanup.ts";
+import { deferred } from "../../support/deferred.ts";
+import { node as httpServer, json, outcomeOf, start } from "../cli/support.ts";
+import { started } from "../edges/stage.ts";
+import { minutes } from "../imported-readings/support.ts";
+import { importFile } from "./support.ts";
 
 const CONTENT = `time,Wh\n${minutes(0, 12_000)
   .map(({ time }) => `${time},1\n`)

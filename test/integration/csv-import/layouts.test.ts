@@ -1,7 +1,7 @@
 /** Tests how `import csv` reads the layouts of real exports, and which files it refuses. All values are made up. */
 import { gzipSync } from "node:zlib";
 import { expect, it } from "vitest";
-import { importFile, preview } from "./support.js";
+import { importFile, preview } from "./support.ts";
 
 const BERLIN = "--zone Europe/Berlin";
 const NOON = "2025-01-20T11:00:00.000Z";

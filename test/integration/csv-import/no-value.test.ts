@@ -1,9 +1,9 @@
 /** Tests that every importer keeps the readings that say that there is no value, and that they end a held value. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { importFile, preview, saved } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { importFile, preview, saved } from "./support.ts";
 
 const [ON, LOST, BACK] = ["2025-01-20T12:00:00Z", "2025-01-20T12:30:00Z", "2025-01-22T12:30:00Z"];
 const csv = (word: string) => `time,state\n${ON},2000\n${LOST},${word}\n${BACK},0\n`;

@@ -1,11 +1,11 @@
 /** Tests the commands `import csv`, `import json`, `import ls`, `import export` and `import rm` against a real node. */
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada, run } from "../cli/in-process.js";
-import { clientOf, minutes } from "../imported-readings/support.js";
-import { importFile, saved } from "./support.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada, run } from "../cli/in-process.ts";
+import { clientOf, minutes } from "../imported-readings/support.ts";
+import { importFile, saved } from "./support.ts";
 
 const FIRST_ROWS = "Datum;Stand\n22.01.2025;17,5\n21.01.2025;9\n";
 const METER = `${FIRST_ROWS}20.01.2025;7,5\n`;

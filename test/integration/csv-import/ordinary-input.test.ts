@@ -1,7 +1,7 @@
 /** Tests unusual but real ways to write times, types and names, and that one run names all needed flags. */
 import { expect, it } from "vitest";
-import { run } from "../cli/in-process.js";
-import { importFile, preview, saved } from "./support.js";
+import { run } from "../cli/in-process.ts";
+import { importFile, preview, saved } from "./support.ts";
 
 const TIME = "2024-05-20T13:00:00.000Z";
 const [COMPOSED, DECOMPOSED] = ["Küche".normalize("NFC"), "Küche".normalize("NFD")];

@@ -1,9 +1,9 @@
 /** Tests importing several files with one command. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { saved } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { saved } from "./support.ts";
 
 const at = (hour: number) => `2025-01-20T${hour}:00:00.000Z`;
 const csv = (...rows: [hour: number, value: number | string][]) =>

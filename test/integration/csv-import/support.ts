@@ -1,9 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { run } from "../cli/in-process.js";
-import type { Outcome } from "../cli/support.js";
+import { splitLine } from "../../../src/cli/completion/shell-words.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { run } from "../cli/in-process.ts";
+import type { Outcome } from "../cli/support.ts";
 
 interface Previewed {
   readonly topic: string;

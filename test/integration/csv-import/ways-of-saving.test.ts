@@ -2,8 +2,8 @@
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { sample } from "../../support/effort.js";
-import { preview } from "./support.js";
+import { sample } from "../../support/effort.ts";
+import { preview } from "./support.ts";
 
 /** Locales with their order of dates and their decimal mark. `Intl` formats the cells. */
 const LOCALES = [

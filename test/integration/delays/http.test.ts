@@ -1,9 +1,9 @@
 /** Tests delayed publishes over HTTP, on a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { as, ask, type Headers } from "../http/access/closed-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { as, ask, type Headers } from "../http/access/closed-host.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 

@@ -3,15 +3,15 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { IClientOptions, IPublishPacket } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { autoClose } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { ask } from "../http/access/closed-host.js";
-import { publishPacket, RawClient } from "../mqtt/support/raw-client.js";
-import { startMqtt } from "../mqtt/support/server.js";
-import * as v5 from "../mqtt/support/v5.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { publishPacket, RawClient } from "../mqtt/support/raw-client.ts";
+import { startMqtt } from "../mqtt/support/server.ts";
+import * as v5 from "../mqtt/support/v5.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -1,10 +1,10 @@
 /** Tests that only a delayed message's owner or an administrator lists, replaces or cancels it. */
 import { expect, test } from "vitest";
-import type { TestNode } from "../../support/test-node.js";
-import { adminOf, bearer, openShop, signed } from "../access/revocation-stage.js";
-import { jangada } from "../cli/in-process.js";
-import { clientAt, edgeOf, secretFile, started } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
+import type { TestNode } from "../../support/test-node.ts";
+import { adminOf, bearer, openShop, signed } from "../access/revocation-stage.ts";
+import { jangada } from "../cli/in-process.ts";
+import { clientAt, edgeOf, secretFile, started } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
 
 const PUBLISH = "POST /topic/messages?topic=rooms/auction&key=close";
 const CANCEL = "DELETE /delayed?topic=rooms/auction&key=close";

@@ -1,11 +1,11 @@
 /** Tests schedules over HTTP and MQTT, on a real node. */
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { clientAt, streamAt } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { clientAt, streamAt } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
 
 const HOUR_MS = 3_600_000;
 const node = await startTestNode();

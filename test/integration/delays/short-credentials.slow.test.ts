@@ -1,12 +1,12 @@
 /** Tests that a token, or a login service's response with an expiry, cannot plan messages beyond its end. */
 import { expect, test } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { answerTo, basic, NOT_AUTHORIZED, withFunction } from "../access/login-stage.js";
-import { adminOf, bearer, openShop, signed } from "../access/revocation-stage.js";
-import { jangada } from "../cli/in-process.js";
-import { tokenOf } from "../clients/closed-node.js";
-import { clientAt, edgeOf, secretFile, started } from "../edges/stage.js";
-import { ask } from "../http/access/closed-host.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { answerTo, basic, NOT_AUTHORIZED, withFunction } from "../access/login-stage.ts";
+import { adminOf, bearer, openShop, signed } from "../access/revocation-stage.ts";
+import { jangada } from "../cli/in-process.ts";
+import { tokenOf } from "../clients/closed-node.ts";
+import { clientAt, edgeOf, secretFile, started } from "../edges/stage.ts";
+import { ask } from "../http/access/closed-host.ts";
 
 const PUBLISH = "POST /topic/messages?topic=rooms/card";
 const NDJSON = { "content-type": "application/x-ndjson" };

@@ -3,11 +3,11 @@
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { sample } from "../../support/effort.js";
-import { needsLinux } from "../../support/linux.js";
-import { FailingCalls } from "./failing-calls.js";
-import { FAILURES, sweep } from "./sweep.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { sample } from "../../support/effort.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { FailingCalls } from "./failing-calls.ts";
+import { FAILURES, sweep } from "./sweep.ts";
 
 /** The distance between the disk calls that are made to fail. It is prime, so that the sample includes every kind of call. */
 const STEP = sample(79, 23);

@@ -5,7 +5,7 @@
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { type BegunSync, LostBytes } from "./lost-bytes.js";
+import { type BegunSync, LostBytes } from "./lost-bytes.ts";
 
 /** `short` is a partial write of half the bytes. The others are errno names; `EMFILE` affects only calls that open a file. */
 export type Failure = "EIO" | "ENOSPC" | "EMFILE" | "short";

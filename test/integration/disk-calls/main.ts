@@ -2,9 +2,9 @@
  * Runs the disk error campaign: `npm run campaign disk-calls [-- --only EIO|ENOSPC|EMFILE|short] [--step 1]`. It
  * repeats a short run of a node, and makes a different disk call fail each time. It exits with 1 if a check fails.
  */
-import { Options } from "../../../load/lib/options.js";
-import { runMain } from "../../../load/lib/support.js";
-import { FAILURES, sweep } from "./sweep.js";
+import { Options } from "../../../load/lib/options.ts";
+import { runMain } from "../../../load/lib/support.ts";
+import { FAILURES, sweep } from "./sweep.ts";
 
 const WIDTH = 8;
 

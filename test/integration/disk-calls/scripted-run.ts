@@ -8,14 +8,14 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { checkStore, type Stored } from "../../../load/campaigns/harness/checker.js";
-import { History } from "../../../load/campaigns/harness/history.js";
-import type { HistoryRecord } from "../../../load/lib/http-client.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { type RunningNode, startNode } from "../../../src/node/node.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { FailingCalls, type Failure } from "./failing-calls.js";
+import { checkStore, type Stored } from "../../../load/campaigns/harness/checker.ts";
+import { History } from "../../../load/campaigns/harness/history.ts";
+import type { HistoryRecord } from "../../../load/lib/http-client.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { type RunningNode, startNode } from "../../../src/node/node.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { FailingCalls, type Failure } from "./failing-calls.ts";
 
 /** The error codes allowed after a disk failure. */
 const HONEST: ReadonlySet<string> = new Set(["disk_failed", "disk_full", "directory_unusable"]);

@@ -1,7 +1,7 @@
 /** Runs a node many times, makes a later disk call fail in each run, and counts the outcomes. */
 
-import { closedTwice, type Failure } from "./failing-calls.js";
-import { type RunOutcome, scriptedRun } from "./scripted-run.js";
+import { closedTwice, type Failure } from "./failing-calls.ts";
+import { type RunOutcome, scriptedRun } from "./scripted-run.ts";
 
 export const FAILURES: readonly Failure[] = ["EIO", "ENOSPC", "EMFILE", "short"];
 

@@ -4,13 +4,13 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { jangada } from "../cli/in-process.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { PROGRAM } from "../cli/support.js";
-import { commandsIn } from "./doc-commands.js";
+import { quoted } from "../../../common/format.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { jangada } from "../cli/in-process.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { commandsIn } from "./doc-commands.ts";
 
 const PAGE = readText("docs/security/access.md");
 const OF_MOSQUITTO = commandsIn(readText("docs/devices/mosquitto.md")).filter(({ text }) =>

@@ -1,10 +1,10 @@
 /** Runs the commands of docs/devices/alarms.md in one shell, with a mock in place of Home Assistant. */
 import { expect, it } from "vitest";
-import { type Call, receiver } from "../../support/endpoints.js";
-import { parse } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
-import { commandsIn, textUnder } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { type Call, receiver } from "../../support/endpoints.ts";
+import { parse } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn, textUnder } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 const PAGE = readText("docs/devices/alarms.md");
 const script = parse(/```yaml\n(.*?)```/s.exec(PAGE)![1]!);

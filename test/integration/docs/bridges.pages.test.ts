@@ -2,14 +2,14 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { startJangada } from "../bridge/brokers.js";
-import { sideAt } from "../bridge/support.js";
-import { emptyFolder, needs } from "../cli/pseudo-terminal.js";
-import { PROGRAM } from "../cli/support.js";
-import { commandsIn } from "./doc-commands.js";
+import { quoted } from "../../../common/format.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { startJangada } from "../bridge/brokers.ts";
+import { sideAt } from "../bridge/support.ts";
+import { emptyFolder, needs } from "../cli/pseudo-terminal.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { commandsIn } from "./doc-commands.ts";
 
 const COMMANDS = commandsIn(readText("docs/devices/bridges.md"));
 

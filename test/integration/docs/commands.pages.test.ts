@@ -2,11 +2,11 @@
 import { existsSync } from "node:fs";
 import { EventSource } from "eventsource";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
-import { WRITTEN_PAGES } from "./manual-pages.js";
-import { translated } from "./pretend-network.js";
-import { Terminal } from "./terminal.js";
+import { readText } from "../../tidy/source.ts";
+import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.ts";
+import { WRITTEN_PAGES } from "./manual-pages.ts";
+import { translated } from "./pretend-network.ts";
+import { Terminal } from "./terminal.ts";
 
 const ALL_PAGES = [
   "README.md",

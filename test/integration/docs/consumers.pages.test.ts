@@ -1,14 +1,14 @@
 /** Runs the commands of docs/backends/background-work.md, and its worker docs/recipes/worker.py, against a real node. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { startTestNode } from "../../support/test-node.js";
-import { readText } from "../../tidy/source.js";
-import { needs } from "../cli/pseudo-terminal.js";
-import { outcomeOf, saying, standIn } from "../cli/support.js";
-import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
-import { commandsIn } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { readText } from "../../tidy/source.ts";
+import { needs } from "../cli/pseudo-terminal.ts";
+import { outcomeOf, saying, standIn } from "../cli/support.ts";
+import { addConsumer, askConsumer } from "../clients/consumer-admin.ts";
+import { commandsIn } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 const PAGE = readText("docs/backends/background-work.md");
 const DOCUMENTED_URL = "http://127.0.0.1:8080";

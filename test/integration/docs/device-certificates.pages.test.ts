@@ -4,17 +4,17 @@ import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import { afterEach, expect, it } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
 import {
   accepts,
   freePort,
   removeDirectory,
   temporaryDirectory,
   waitUntil,
-} from "../../../load/lib/support.js";
-import { readText } from "../../tidy/source.js";
-import { Terminal } from "./terminal.js";
+} from "../../../load/lib/support.ts";
+import { readText } from "../../tidy/source.ts";
+import { Terminal } from "./terminal.ts";
 
 const PATIENCE_MS = 30_000;
 const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];

@@ -2,14 +2,14 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { freePort } from "../../../load/lib/support.js";
-import { loadConfig } from "../../../src/config/config.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { parseAll } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
-import { PROGRAM } from "../cli/support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { loadConfig } from "../../../src/config/config.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { parseAll } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
+import { PROGRAM } from "../cli/support.ts";
 
 const objectsOf = (file: string) => parseAll(readText(`docs/recipes/${file}`));
 

@@ -1,9 +1,9 @@
 /** Runs the commands of docs/devices/fleet.md in order, with mosquitto's clients as the devices. */
 import { expect, it } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { readText } from "../../tidy/source.js";
-import { commandsIn, commandsOf } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn, commandsOf } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 const PAGE = readText("docs/devices/fleet.md");
 

@@ -3,11 +3,11 @@
  * `npm run campaign home-assistant` runs them with Home Assistant itself.
  */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Page } from "../../../load/campaigns/home-assistant/page.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { commandsIn } from "./doc-commands.js";
+import { Page } from "../../../load/campaigns/home-assistant/page.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { commandsIn } from "./doc-commands.ts";
 
 const CONFIG = "homeassistant/sensor/porch/heat/config";
 

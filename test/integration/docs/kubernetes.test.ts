@@ -1,8 +1,8 @@
 /** Checks the Kubernetes guide's warning of volumes that a member cannot recognise as copies. */
 import { expect, it } from "vitest";
-import { NAMES } from "../../../src/replica/directory/data-directory.js";
-import { readText } from "../../tidy/source.js";
-import { textUnder } from "./doc-commands.js";
+import { NAMES } from "../../../src/replica/directory/data-directory.ts";
+import { readText } from "../../tidy/source.ts";
+import { textUnder } from "./doc-commands.ts";
 
 it("the Kubernetes guide warns of volume snapshots and clones, and names the file that marks a copy", () => {
   const section = textUnder(readText("docs/operations/kubernetes.md"), "Volume snapshots and clones");

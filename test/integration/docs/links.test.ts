@@ -3,8 +3,8 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { pagesUnder, REFERENCE_PAGES, WRITTEN_PAGES } from "./manual-pages.js";
+import { readText } from "../../tidy/source.ts";
+import { pagesUnder, REFERENCE_PAGES, WRITTEN_PAGES } from "./manual-pages.ts";
 
 const pagesIn = (directory: string): string[] =>
   readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));

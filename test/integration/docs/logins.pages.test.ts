@@ -2,15 +2,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { accepts, freePort } from "../../../load/lib/support.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { PATIENCE_MS } from "../../support/until.js";
-import { readText } from "../../tidy/source.js";
-import { bearer, boards, expectDocumentedFit, nodeWithIssuer, tokenWith } from "../access/boards.js";
-import { commandsIn } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
+import { readText } from "../../tidy/source.ts";
+import { bearer, boards, expectDocumentedFit, nodeWithIssuer, tokenWith } from "../access/boards.ts";
+import { commandsIn } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 const page = readText("docs/security/logins.md");
 const service = /```js\n(.*?)```/s.exec(page)![1]!;

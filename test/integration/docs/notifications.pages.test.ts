@@ -1,10 +1,10 @@
 /** Runs the notification commands of docs/devices/alarms.md in one shell, with a mock in place of each service. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.js";
-import { notificationService } from "../../support/notification-services.js";
-import { readText } from "../../tidy/source.js";
-import { commandsIn, textUnder } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn, textUnder } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 it("the notification commands of docs/devices/alarms.md work, and each service gets an alarm", {
   timeout: 120_000,

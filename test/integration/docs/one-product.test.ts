@@ -1,8 +1,8 @@
 /** Checks that the pages for users describe only the present release, and that the first ones use one URL form. */
 import { describe, expect, it } from "vitest";
-import { RELEASES } from "../../../load/lib/releases.js";
-import { readText } from "../../tidy/source.js";
-import { pagesUnder } from "./manual-pages.js";
+import { RELEASES } from "../../../load/lib/releases.ts";
+import { readText } from "../../tidy/source.ts";
+import { pagesUnder } from "./manual-pages.ts";
 
 /** These pages explain upgrades, or the code and its tests. The terminology page has to name the API's `behaviour`. */
 const MAY_MENTION = /^docs\/(operations\/upgrades\.md|reference\/terminology\.md|internals\/|contributing\/)/;

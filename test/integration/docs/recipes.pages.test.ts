@@ -3,11 +3,11 @@ import { networkInterfaces } from "node:os";
 import { Jangada } from "@jangada/client";
 import mqtt from "mqtt";
 import { afterEach, describe, expect, it, type TestContext } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { accepts, waitUntil } from "../../../load/lib/support.js";
-import { readText } from "../../tidy/source.js";
-import { commandsOf } from "./doc-commands.js";
-import { Terminal } from "./terminal.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { accepts, waitUntil } from "../../../load/lib/support.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsOf } from "./doc-commands.ts";
+import { Terminal } from "./terminal.ts";
 
 const TIMEOUT_MS = 120_000;
 const PATIENCE_MS = 30_000;

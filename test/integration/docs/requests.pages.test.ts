@@ -1,8 +1,8 @@
 /** Runs the commands of docs/devices/requests.md in one shell. They need mosquitto's clients. */
 import { expect, it } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { commandsIn } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { readText } from "../../tidy/source.ts";
+import { commandsIn } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 it("the commands of docs/devices/requests.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();

@@ -1,11 +1,11 @@
 /** Runs the commands of docs/backends/schedules.md in order, in one shell. */
 import { expect, it } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { readText } from "../../tidy/source.js";
-import { needs } from "../cli/pseudo-terminal.js";
-import { ask } from "../http/access/closed-host.js";
-import { commandsIn } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { readText } from "../../tidy/source.ts";
+import { needs } from "../cli/pseudo-terminal.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { commandsIn } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 it("the commands of docs/backends/schedules.md leave two delayed messages and only the nightly schedule", {
   timeout: 120_000,

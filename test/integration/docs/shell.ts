@@ -7,10 +7,10 @@ import { spawn } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished, vi } from "vitest";
-import { quoted } from "../../../common/format.js";
-import { Child } from "../../../load/lib/children.js";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { quoted } from "../../../common/format.ts";
+import { Child } from "../../../load/lib/children.ts";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 const PATIENCE = { timeout: 30_000, interval: 20 } as const;
 const JANGADA = `${quoted(process.execPath)} ${quoted(builtFile("jangada.js"))}`;

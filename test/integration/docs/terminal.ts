@@ -6,8 +6,8 @@ import { execFile } from "node:child_process";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
-import { Child } from "../../../load/lib/children.js";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
+import { Child } from "../../../load/lib/children.ts";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
 import {
   delay,
   freePort,
@@ -15,9 +15,9 @@ import {
   removeDirectory,
   temporaryDirectory,
   waitUntil,
-} from "../../../load/lib/support.js";
-import { readText } from "../../tidy/source.js";
-import { PORTS_EACH, type Ports, translated, translatedFile } from "./pretend-network.js";
+} from "../../../load/lib/support.ts";
+import { readText } from "../../tidy/source.ts";
+import { PORTS_EACH, type Ports, translated, translatedFile } from "./pretend-network.ts";
 
 const run = promisify(execFile);
 

@@ -1,7 +1,7 @@
 /** Checks that the tests shown in docs/web/embedding.md are really in the thermostats example, where `npm test` runs them. */
 import { expect, it } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { textUnder } from "./doc-commands.js";
+import { readText } from "../../tidy/source.ts";
+import { textUnder } from "./doc-commands.ts";
 
 const paragraphsOf = (code: string): string[] => code.trim().split("\n\n");
 

@@ -6,23 +6,23 @@ import { connect } from "node:tls";
 import { promisify } from "node:util";
 import mqtt from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, type TestContext } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
 import {
   accepts,
   freePort,
   removeDirectory,
   temporaryDirectory,
   waitUntil,
-} from "../../../load/lib/support.js";
-import { chooseTls } from "../../../src/cli/tls/client-tls.js";
-import { loadConfig } from "../../../src/config/config.js";
-import { readLocalSecret } from "../../../src/services/security/local-secret.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { parse } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
-import { jangada } from "../cli/in-process.js";
-import { PROGRAM } from "../cli/support.js";
+} from "../../../load/lib/support.ts";
+import { chooseTls } from "../../../src/cli/tls/client-tls.ts";
+import { loadConfig } from "../../../src/config/config.ts";
+import { readLocalSecret } from "../../../src/services/security/local-secret.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { parse } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
+import { jangada } from "../cli/in-process.ts";
+import { PROGRAM } from "../cli/support.ts";
 
 type Variables = Readonly<Record<string, string>>;
 

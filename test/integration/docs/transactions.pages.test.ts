@@ -1,10 +1,10 @@
 /** Runs the commands of docs/backends/transactions.md. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { readText } from "../../tidy/source.js";
-import { ask } from "../http/access/closed-host.js";
-import { commandsIn } from "./doc-commands.js";
-import { Terminal } from "./terminal.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { readText } from "../../tidy/source.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { commandsIn } from "./doc-commands.ts";
+import { Terminal } from "./terminal.ts";
 
 it("the commands of docs/backends/transactions.md leave the documented retained values", async () => {
   const terminal = await autoClose(Terminal.open());

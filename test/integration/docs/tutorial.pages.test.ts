@@ -1,9 +1,9 @@
 /** Checks that the tutorial's commands print what the page shows. commands.pages.test.ts runs those for the cluster. */
 import { expect, it } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { readText } from "../../tidy/source.js";
-import { commandsOf, textUnder } from "./doc-commands.js";
-import { Shell } from "./shell.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { readText } from "../../tidy/source.ts";
+import { commandsOf, textUnder } from "./doc-commands.ts";
+import { Shell } from "./shell.ts";
 
 const PAGE = readText("docs/start/tutorial.md");
 

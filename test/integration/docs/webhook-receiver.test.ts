@@ -2,12 +2,12 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
-import { accepts, freePort } from "../../../load/lib/support.js";
-import { makeDestination } from "../../../src/protocols/webhook/destination.js";
-import { eventually } from "../../support/eventually.js";
-import { readText } from "../../tidy/source.js";
-import { MESSAGE, testSender } from "../../unit/webhook/support.js";
-import { saying } from "../cli/support.js";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { makeDestination } from "../../../src/protocols/webhook/destination.ts";
+import { eventually } from "../../support/eventually.ts";
+import { readText } from "../../tidy/source.ts";
+import { MESSAGE, testSender } from "../../unit/webhook/support.ts";
+import { saying } from "../cli/support.ts";
 
 const PROGRAM = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/backends/webhooks.md"))?.[1] ?? "";
 const WORK = "console.log(topic, payload.toString(), id);";

@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { expect, it, onTestFinished } from "vitest";
-import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
-import { edgeOf, started } from "./stage.js";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.ts";
+import { edgeOf, started } from "./stage.ts";
 
 /** Starts a proxy that passes each new connection on to the member after `state.delayMs`. */
 async function slowProxy(member: { url: string }) {

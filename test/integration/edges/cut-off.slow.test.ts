@@ -1,9 +1,9 @@
 /** Tests that a node in a network partition either serves its clients or reports that it cannot. The clock is simulated. */
 import { describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { Api, payloadsOf } from "../consumers/api.js";
-import { clientAt, post, streamAt, subscribed } from "./stage.js";
-import { SteppedCluster } from "./stepped-cluster.js";
+import { until } from "../../support/until.ts";
+import { Api, payloadsOf } from "../consumers/api.ts";
+import { clientAt, post, streamAt, subscribed } from "./stage.ts";
+import { SteppedCluster } from "./stepped-cluster.ts";
 
 /** Turns keep-alive off, because a client pings by the real clock while its node waits by the simulated one. */
 const NO_PINGS = { keepalive: 0 };

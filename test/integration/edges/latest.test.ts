@@ -1,15 +1,15 @@
 /** Tests streams that send only each topic's latest value (`?latest=`), at a member, after its restart, and at an edge. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { sample } from "../../support/effort.js";
-import { publishMessage, sendJson } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { seededBytes } from "../../support/seeded-random.js";
-import { StreamClient } from "../../support/stream-client.js";
-import type { TestNode } from "../../support/test-node.js";
-import { run } from "../cli/support.js";
-import { as, closedHost, grant, revoke } from "../http/access/closed-host.js";
-import { edgeOf, started, streamAt } from "./stage.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { sample } from "../../support/effort.ts";
+import { publishMessage, sendJson } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { seededBytes } from "../../support/seeded-random.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/support.ts";
+import { as, closedHost, grant, revoke } from "../http/access/closed-host.ts";
+import { edgeOf, started, streamAt } from "./stage.ts";
 
 interface Received {
   readonly id: string;

@@ -1,15 +1,15 @@
 /** Tests how edges and their clients are shown to an operator, who may ask any member or edge. */
 import { expect, it } from "vitest";
-import { version } from "../../../src/base/runtime/package.js";
-import { edgeTable } from "../../../src/cli/cluster.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { proxyTo } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.js";
-import { read, seriesAt, sysAt } from "./watching.js";
+import { version } from "../../../src/base/runtime/package.ts";
+import { edgeTable } from "../../../src/cli/cluster.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { proxyTo } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.ts";
+import { read, seriesAt, sysAt } from "./watching.ts";
 
 const overviewAt = async (node: TestNode) => shapes.overview.parse(await read(node, "/overview"));
 const search = async (node: TestNode, query = "") =>

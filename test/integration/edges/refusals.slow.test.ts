@@ -1,16 +1,16 @@
 /** Tests that an edge that cannot serve reports the cause and the remedy. */
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { feedLimits } from "../../../src/node/ports.js";
-import { Link } from "../../../src/replica/feed/link.js";
-import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
-import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
-import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { eventually } from "../../support/eventually.js";
-import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { feedLimits } from "../../../src/node/ports.ts";
+import { Link } from "../../../src/replica/feed/link.ts";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.ts";
+import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.ts";
+import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { eventually } from "../../support/eventually.ts";
+import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.ts";
 
 it.each([
   ["another secret", "a".repeat(32), "b".repeat(32), "give this edge the members' --cluster-secret-file"],

@@ -1,13 +1,13 @@
 /** Tests changing the cluster secret in a cluster with edges. During the change, a node accepts a second secret. */
 import { chmodSync } from "node:fs";
 import { expect, it } from "vitest";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { loadClusterSecret } from "../../../src/config/secret-file.js";
-import { logConfigWarnings } from "../../../src/node/launch.js";
-import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
-import { type Line, loggerInto } from "../tls/support.js";
-import { secretFile, started } from "./stage.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { loadClusterSecret } from "../../../src/config/secret-file.ts";
+import { logConfigWarnings } from "../../../src/node/launch.ts";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.ts";
+import { type Line, loggerInto } from "../tls/support.ts";
+import { secretFile, started } from "./stage.ts";
 
 type Files = Pick<ServeConfig, "clusterSecretFile" | "additionalClusterSecretFile">;
 

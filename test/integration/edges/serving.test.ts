@@ -2,10 +2,10 @@
 import { readdirSync } from "node:fs";
 import { connect } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
 import {
   asLocalAdministrator,
   clientAt,
@@ -16,7 +16,7 @@ import {
   streamAt,
   subscribed,
   threeMembers,
-} from "./stage.js";
+} from "./stage.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 

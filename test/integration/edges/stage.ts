@@ -1,14 +1,14 @@
 /** Starts real members and edges in this process, and stops them when the test ends. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { freePort } from "../../../load/lib/support.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { readLocalSecret } from "../../../src/services/security/local-secret.js";
-import type { Authenticate } from "../../../src/services/security/login-question.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { type Line, loggerInto, mqttAt } from "../tls/support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { readLocalSecret } from "../../../src/services/security/local-secret.ts";
+import type { Authenticate } from "../../../src/services/security/login-question.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { type Line, loggerInto, mqttAt } from "../tls/support.ts";
 
 const SMALL = { logSegmentBytes: 8 * 1024 ** 2, messageSegmentBytes: 8 * 1024 ** 2 };
 

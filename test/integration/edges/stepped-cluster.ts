@@ -5,13 +5,13 @@
  */
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
-import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { proxyTo } from "../../support/endpoints.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
+import { TcpTransport } from "../../../cluster/transport/tcp-transport.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
+import type { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { proxyTo } from "../../support/endpoints.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.ts";
 
 // Freeze the system uptime. Otherwise a node would conclude from a slow test step that its machine had been suspended.
 vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));

@@ -7,10 +7,10 @@ import { pathToFileURL } from "node:url";
 import { Jangada } from "jangada";
 import { type Broker, type BrokerOptions, startBroker } from "jangada/server";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { middle, server } from "../tls/certificates.js";
-import { mqttAt, placeOf } from "../tls/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { middle, server } from "../tls/certificates.ts";
+import { mqttAt, placeOf } from "../tls/support.ts";
 
 async function started(options?: BrokerOptions): Promise<Broker> {
   return autoClose(startBroker(options));

@@ -5,7 +5,7 @@ import { jangada } from "jangada/fastify";
 import { startBroker } from "jangada/server";
 import { expect, it, onTestFinished } from "vitest";
 import * as z from "zod";
-import { autoClose } from "../../support/cleanup.js";
+import { autoClose } from "../../support/cleanup.ts";
 
 const topics = defineTopics({ "readings/+": z.object({ n: z.number().default(1) }) });
 

@@ -4,10 +4,10 @@ import { Jangada } from "jangada";
 import { type Broker, type BrokerOptions, startBroker } from "jangada/server";
 import { sendStream } from "jangada/streams";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { leave, read, SECRET, seenUpTo } from "./fastify-app.js";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { leave, read, SECRET, seenUpTo } from "./fastify-app.ts";
 
 const OLD_TOPIC = "jangada/fastify/secret";
 

@@ -5,7 +5,7 @@ import { fastifySSE } from "@fastify/sse";
 import Fastify, { type FastifyInstance, type FastifyServerOptions } from "fastify";
 import { type JangadaOptions, jangada } from "jangada/fastify";
 import { onTestFinished } from "vitest";
-import { StreamClient } from "../../support/stream-client.js";
+import { StreamClient } from "../../support/stream-client.ts";
 
 export const SSE = { sse: "only" } as const;
 export const SECRET = "a secret that is long enough for ids";

@@ -5,11 +5,11 @@ import { type AddressInfo, createServer } from "node:net";
 import { type JangadaOptions, jangada, type StreamChoice, streamTopics } from "jangada/fastify";
 import { type BrokerOptions, startBroker } from "jangada/server";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { accepts, freePort, removeDirectory } from "../../../load/lib/support.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { until } from "../../support/until.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { accepts, freePort, removeDirectory } from "../../../load/lib/support.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { until } from "../../support/until.ts";
 import {
   type App,
   bareApp,
@@ -21,7 +21,7 @@ import {
   seenUpTo,
   serve,
   streamsAt,
-} from "./fastify-app.js";
+} from "./fastify-app.ts";
 
 const streaming = (choice: StreamChoice) => (app: App) =>
   app.get(

@@ -4,12 +4,12 @@ import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { followStream } from "../../../clients/js/src/follow-stream.js";
-import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { readText } from "../../tidy/source.js";
-import { textUnder } from "../docs/doc-commands.js";
-import { seenUpTo } from "./fastify-app.js";
+import { followStream } from "../../../clients/js/src/follow-stream.ts";
+import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { readText } from "../../tidy/source.ts";
+import { textUnder } from "../docs/doc-commands.ts";
+import { seenUpTo } from "./fastify-app.ts";
 
 const PAGE = readText("docs/web/frameworks.md");
 const blocksOf = (text: string): string[] =>

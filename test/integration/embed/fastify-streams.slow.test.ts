@@ -11,9 +11,9 @@ import { jangada, type StreamChoice, streamTopics, topic } from "jangada/fastify
 import { type Broker, startBroker } from "jangada/server";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { rawStreamsOf } from "../../../src/embed/streams/upstream.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { until } from "../../support/until.js";
+import { rawStreamsOf } from "../../../src/embed/streams/upstream.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { until } from "../../support/until.ts";
 import {
   type App,
   bareApp,
@@ -25,7 +25,7 @@ import {
   serve,
   stall,
   streamsAt,
-} from "./fastify-app.js";
+} from "./fastify-app.ts";
 
 const UNKNOWN = 'gap {"reason":"unknown_id"}';
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { sample } from "../../support/effort.js";
-import { needsLinux } from "../../support/linux.js";
-import { CLEAN, host } from "./host-program.js";
+import { sample } from "../../support/effort.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { CLEAN, host } from "./host-program.ts";
 
 const WARM_UP = sample(20, 50);
 const MEASURED = sample(40, 150);

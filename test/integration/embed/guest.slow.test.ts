@@ -6,12 +6,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { expect, it, onTestFinished } from "vitest";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
-import { memoryLimitOf } from "../../../src/base/limits/memory.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { readText } from "../../tidy/source.js";
-import { saying, start } from "../cli/support.js";
-import { CLEAN, host, PRELUDE, run } from "./host-program.js";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
+import { memoryLimitOf } from "../../../src/base/limits/memory.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { readText } from "../../tidy/source.ts";
+import { saying, start } from "../cli/support.ts";
+import { CLEAN, host, PRELUDE, run } from "./host-program.ts";
 
 function endWithTest(child: ChildProcess): void {
   const exited = once(child, "exit");

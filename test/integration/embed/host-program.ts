@@ -2,9 +2,9 @@
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { outcomeOf } from "../cli/support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { outcomeOf } from "../cli/support.ts";
 
 export const PRELUDE = `
   import fs from "node:fs";

@@ -6,8 +6,8 @@ import type { AddressInfo } from "node:net";
 import { promisify } from "node:util";
 import { startBroker } from "jangada/server";
 import { expect, it, onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { autoClose } from "../../support/cleanup.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { autoClose } from "../../support/cleanup.ts";
 
 const USE = `
   const { client } = broker;

@@ -2,11 +2,11 @@
 import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { OLD_STREAM_KEY_TOPIC as SECRET_TOPIC } from "../../../src/base/topic-names/topic-name.js";
-import { sendConflated } from "../../../src/embed/streams/conflation.js";
-import { signMessages } from "../../../src/embed/streams/sign-messages.js";
-import { SignedIds } from "../../../src/embed/streams/signed-ids.js";
-import { eventsIn, wholeEvents } from "../../../src/embed/streams/upstream.js";
+import { OLD_STREAM_KEY_TOPIC as SECRET_TOPIC } from "../../../src/base/topic-names/topic-name.ts";
+import { sendConflated } from "../../../src/embed/streams/conflation.ts";
+import { signMessages } from "../../../src/embed/streams/sign-messages.ts";
+import { SignedIds } from "../../../src/embed/streams/signed-ids.ts";
+import { eventsIn, wholeEvents } from "../../../src/embed/streams/upstream.ts";
 
 const GAP = "event: gap\ndata: {}\n\n";
 

@@ -4,14 +4,14 @@ import { createServer, request as httpRequest } from "node:http";
 import { type Broker, startBroker } from "jangada/server";
 import type { StreamOptions, StreamTopic } from "jangada/streams";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { autoClose } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import type { StreamClient } from "../../support/stream-client.js";
-import { leave, SECRET, seen, seenUpTo } from "./fastify-app.js";
-import { APP_KINDS, type StreamHost, streamHost, WITHOUT_USER } from "./stream-hosts.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import type { StreamClient } from "../../support/stream-client.ts";
+import { leave, SECRET, seen, seenUpTo } from "./fastify-app.ts";
+import { APP_KINDS, type StreamHost, streamHost, WITHOUT_USER } from "./stream-hosts.ts";
 
 const UNKNOWN = 'gap {"reason":"unknown_id"}';
 

@@ -4,13 +4,13 @@ import { Jangada } from "jangada";
 import { startBroker } from "jangada/server";
 import { sendStream } from "jangada/streams";
 import { expect, it, vi } from "vitest";
-import { optionsOf } from "../../../src/embed/streams/options.js";
-import { admitWarning } from "../../../src/embed/streams/warnings.js";
-import { gapEvent } from "../../../src/protocols/http/stream/stream-formats.js";
-import { autoClose } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { leave, read, seenUpTo } from "./fastify-app.js";
-import { streamHost } from "./stream-hosts.js";
+import { optionsOf } from "../../../src/embed/streams/options.ts";
+import { admitWarning } from "../../../src/embed/streams/warnings.ts";
+import { gapEvent } from "../../../src/protocols/http/stream/stream-formats.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { leave, read, seenUpTo } from "./fastify-app.ts";
+import { streamHost } from "./stream-hosts.ts";
 
 it("a stream reports one gap when the broker's data is replaced, and then resumes at any instance", async () => {
   const old = await autoClose(startBroker({ durability: "os", httpPort: 0 }));

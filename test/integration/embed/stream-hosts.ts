@@ -6,10 +6,10 @@ import { Jangada } from "jangada";
 import { streamTopics } from "jangada/fastify";
 import { type StreamOptions, sendStream, streamResponse } from "jangada/streams";
 import { onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { listening } from "../../support/endpoints.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { SECRET, SSE, serve } from "./fastify-app.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { listening } from "../../support/endpoints.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { SECRET, SSE, serve } from "./fastify-app.ts";
 
 const EVENT_SOURCE = {
   cookie: "session=1",

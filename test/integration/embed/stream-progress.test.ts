@@ -1,9 +1,9 @@
 /** Tests where an app's stream resumes after a backup is restored, or after a long connection. The event ids are made up. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { IdOrder } from "../../../src/embed/streams/id-order.js";
-import { StreamProgress } from "../../../src/embed/streams/progress.js";
-import { SignedIds } from "../../../src/embed/streams/signed-ids.js";
-import { findFilterStarts } from "../../../src/protocols/http/stream/filter-starts.js";
+import { IdOrder } from "../../../src/embed/streams/id-order.ts";
+import { StreamProgress } from "../../../src/embed/streams/progress.ts";
+import { SignedIds } from "../../../src/embed/streams/signed-ids.ts";
+import { findFilterStarts } from "../../../src/protocols/http/stream/filter-starts.ts";
 
 /** Starts a stream on the topics "0", "1" and so on, each from its own event id in `starts`. The ids must be in ascending order. */
 function streamFrom(...starts: string[]) {

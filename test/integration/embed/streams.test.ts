@@ -7,9 +7,9 @@ import { Jangada, topic } from "jangada";
 import { type Broker, startBroker } from "jangada/server";
 import { type StreamChoice, type StreamSettings, sendStream, streamResponse } from "jangada/streams";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { listening } from "../../support/endpoints.js";
-import { until } from "../../support/until.js";
-import { leave, read, SECRET, seen, seenUpTo, stall, streamsAt } from "./fastify-app.js";
+import { listening } from "../../support/endpoints.ts";
+import { until } from "../../support/until.ts";
+import { leave, read, SECRET, seen, seenUpTo, stall, streamsAt } from "./fastify-app.ts";
 
 const UNKNOWN = 'gap {"reason":"unknown_id"}';
 const COUNT = 300;

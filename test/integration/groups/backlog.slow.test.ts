@@ -1,7 +1,7 @@
 /** Tests on a whole node that a shared subscription keeps its backlog, and that no message stops it. */
 import { expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { Fleet, GROUP, isInOrder } from "./fleet.js";
+import { eventually } from "../../support/eventually.ts";
+import { Fleet, GROUP, isInOrder } from "./fleet.ts";
 
 const TRUCKS = ["stolen", ..."abcdefghi"];
 const sorted = (payloads: readonly string[]): string[] => [...new Set(payloads)].sort();

@@ -1,10 +1,10 @@
 /** Tests how operators list, redrive and discard a shared subscription's failing messages and dead letters. */
 import { expect, it } from "vitest";
-import type { FailedJob } from "../../../clients/js/src/index.js";
-import type { Overview } from "../../../clients/js/src/wire.js";
-import { eventually } from "../../support/eventually.js";
-import { run } from "../cli/support.js";
-import { Fleet, GROUP } from "./fleet.js";
+import type { FailedJob } from "../../../clients/js/src/index.ts";
+import type { Overview } from "../../../clients/js/src/wire.ts";
+import { eventually } from "../../support/eventually.ts";
+import { run } from "../cli/support.ts";
+import { Fleet, GROUP } from "./fleet.ts";
 
 const QUOTED = `'${GROUP}'`;
 

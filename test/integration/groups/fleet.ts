@@ -1,11 +1,11 @@
 /** A node with a fleet of trucks and the MQTT workers of one shared subscription. */
 import mqtt, { type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import type { ShareGroup, SharePage } from "../../../clients/js/src/wire.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import type { ShareGroup, SharePage } from "../../../clients/js/src/wire.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
 
 export const GROUP = "$share/ingest/trucks/#";
 

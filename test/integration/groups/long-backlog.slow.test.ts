@@ -1,6 +1,6 @@
 /** Tests on a whole node that the backlog of a shared subscription is not limited by a count. */
 import { expect, it, vi } from "vitest";
-import { Fleet, isInOrder } from "./fleet.js";
+import { Fleet, isInOrder } from "./fleet.ts";
 
 it("110,000 readings wait for a worker, and arrive in order", { timeout: 180_000 }, async () => {
   const fleet = await Fleet.start();

@@ -1,8 +1,8 @@
 /** Tests how operators create, move and remove a shared subscription, and name its workers. */
 import { expect, it } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { eventually } from "../../support/eventually.js";
-import { Fleet, GROUP } from "./fleet.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { eventually } from "../../support/eventually.ts";
+import { Fleet, GROUP } from "./fleet.ts";
 
 const QUOTED = `'${GROUP}'`;
 const LASTS = `it lasts even without workers, until you run: jangada share rm ${QUOTED}`;

@@ -1,7 +1,7 @@
 /** Tests that giving up a shared subscription's backlog asks first, if that removes messages which nothing else keeps. */
 import { expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { Fleet, GROUP } from "./fleet.js";
+import { eventually } from "../../support/eventually.ts";
+import { Fleet, GROUP } from "./fleet.ts";
 
 const QUOTED = `'${GROUP}'`;
 const asks = (fleet: Fleet, line: string, lost: string): Promise<void> =>

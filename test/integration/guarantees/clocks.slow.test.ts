@@ -2,11 +2,11 @@
 import { join } from "node:path";
 import { connect, connectAsync } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { askOnce, type Request } from "../../../load/lib/http-client.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { WallClocks } from "../../../load/lib/wall-clocks.js";
-import { EMPTY_DISK_FLAG } from "../../support/empty-disk.js";
+import { askOnce, type Request } from "../../../load/lib/http-client.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { WallClocks } from "../../../load/lib/wall-clocks.ts";
+import { EMPTY_DISK_FLAG } from "../../support/empty-disk.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const [WEEK, YEAR] = [7 * DAY, 365 * DAY];

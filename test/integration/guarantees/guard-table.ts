@@ -1,9 +1,9 @@
 /** A table with one valid request for each route that changes state. guards.slow.test.ts fails if a route is missing here. */
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect } from "vitest";
-import { receiver } from "../../support/endpoints.js";
-import type { Api } from "../consumers/api.js";
-import { PASSWORD, ISSUER as SINGLE_ISSUER } from "../http/access/closed-host.js";
+import { receiver } from "../../support/endpoints.ts";
+import type { Api } from "../consumers/api.ts";
+import { PASSWORD, ISSUER as SINGLE_ISSUER } from "../http/access/closed-host.ts";
 
 const ISSUER = { ...SINGLE_ISSUER, sharedUsers: true };
 

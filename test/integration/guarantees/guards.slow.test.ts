@@ -2,14 +2,14 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { startHttpHost } from "../../support/http-host.js";
-import { Api } from "../consumers/api.js";
-import { clientAt, edgeOf, secretFile, threeMembers } from "../edges/stage.js";
-import { as, ask, type Headers, PASSWORD } from "../http/access/closed-host.js";
-import { deviceAt } from "../requests/stage.js";
-import { middle, server } from "../tls/certificates.js";
-import { ask2, sessionAt } from "../tls/http2-client.js";
-import { CHANGES, type Change, type Scene } from "./guard-table.js";
+import { startHttpHost } from "../../support/http-host.ts";
+import { Api } from "../consumers/api.ts";
+import { clientAt, edgeOf, secretFile, threeMembers } from "../edges/stage.ts";
+import { as, ask, type Headers, PASSWORD } from "../http/access/closed-host.ts";
+import { deviceAt } from "../requests/stage.ts";
+import { middle, server } from "../tls/certificates.ts";
+import { ask2, sessionAt } from "../tls/http2-client.ts";
+import { CHANGES, type Change, type Scene } from "./guard-table.ts";
 
 interface Operation {
   readonly method: string;

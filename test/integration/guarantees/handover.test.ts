@@ -1,9 +1,9 @@
 /** Tests the order of a rate-limited client's publishes when it moves to another node while some are still queued. */
 import { beforeEach, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Life } from "../../sim/nodes/life.js";
-import { change, grant, limit, user } from "../../unit/access/changes.js";
-import { StagedCluster } from "./staged-cluster.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Life } from "../../sim/nodes/life.ts";
+import { change, grant, limit, user } from "../../unit/access/changes.ts";
+import { StagedCluster } from "./staged-cluster.ts";
 
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const READINGS = Array.from({ length: 200 }, (_, i) => String(i));

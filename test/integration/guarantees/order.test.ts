@@ -1,7 +1,7 @@
 /** Tests that a command that was stuck on a faulty node, and whose sender has given up, cannot take effect after newer commands. */
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Life } from "../../sim/nodes/life.js";
-import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
+import type { Life } from "../../sim/nodes/life.ts";
+import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.ts";
 
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 

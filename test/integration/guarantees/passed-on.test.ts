@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { request } from "node:http";
 import { expect, it } from "vitest";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
-import { post, started } from "../edges/stage.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.ts";
+import { post, started } from "../edges/stage.ts";
 
 it("a deletion that an edge forwarded to a member is refused if it arrives a minute late", async () => {
   const member = await started();

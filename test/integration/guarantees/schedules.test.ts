@@ -1,6 +1,6 @@
 /** Tests that schedules stay on time in a cluster whose leaders die and whose clocks are wrong. */
 import { expect, it } from "vitest";
-import { HOUR_MS, StagedCluster } from "./staged-cluster.js";
+import { HOUR_MS, StagedCluster } from "./staged-cluster.ts";
 
 const RULES = [
   { "jangada-every": "20s" },

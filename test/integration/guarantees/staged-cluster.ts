@@ -1,24 +1,24 @@
 /** Simulates three members and an edge, with production timeouts. The only faults are those that a test injects. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { OtherBroker } from "../../sim/bridge/other-broker.js";
-import { History } from "../../sim/checkers/history.js";
-import { Ledger } from "../../sim/checkers/ledger.js";
-import { MqttConnection } from "../../sim/clients/mqtt-client.js";
-import { SimEndpoint } from "../../sim/consumers/sim-endpoint.js";
-import { SOUND } from "../../sim/disks/seams.js";
-import { Edges } from "../../sim/edges/edges.js";
-import { Strokes } from "../../sim/faults/strokes.js";
-import { Group } from "../../sim/nodes/group.js";
-import type { Life } from "../../sim/nodes/life.js";
-import type { SimNode } from "../../sim/nodes/sim-node.js";
-import { PLENTY, type Profile, profileOf } from "../../sim/profile.js";
-import { SimNetwork } from "../../sim/world/sim-network.js";
-import { World } from "../../sim/world/world.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { OtherBroker } from "../../sim/bridge/other-broker.ts";
+import { History } from "../../sim/checkers/history.ts";
+import { Ledger } from "../../sim/checkers/ledger.ts";
+import { MqttConnection } from "../../sim/clients/mqtt-client.ts";
+import { SimEndpoint } from "../../sim/consumers/sim-endpoint.ts";
+import { SOUND } from "../../sim/disks/seams.ts";
+import { Edges } from "../../sim/edges/edges.ts";
+import { Strokes } from "../../sim/faults/strokes.ts";
+import { Group } from "../../sim/nodes/group.ts";
+import type { Life } from "../../sim/nodes/life.ts";
+import type { SimNode } from "../../sim/nodes/sim-node.ts";
+import { PLENTY, type Profile, profileOf } from "../../sim/profile.ts";
+import { SimNetwork } from "../../sim/world/sim-network.ts";
+import { World } from "../../sim/world/world.ts";
 
 export const HOUR_MS = 3_600_000;
 

@@ -1,10 +1,10 @@
 /** Tests on real nodes that ticket expiry uses the cluster's time, not the node's clock. */
 import { expect, it, onTestFinished } from "vitest";
-import { post } from "../../../load/lib/accounts.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { post } from "../../../load/lib/accounts.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 /** Member 3 is an hour ahead, and the edge an hour behind. */
 const WRONG_CLOCKS = `

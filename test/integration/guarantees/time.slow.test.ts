@@ -1,10 +1,10 @@
 /** Tests that timers such as session expiry and will delay never fire early in real time, even when the nodes' clocks are wrong. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import type { Life } from "../../sim/nodes/life.js";
-import type { MemberLife } from "../../sim/nodes/member-life.js";
-import { EPOCH_MS } from "../../sim/world/sim-clock.js";
-import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import type { Life } from "../../sim/nodes/life.ts";
+import type { MemberLife } from "../../sim/nodes/member-life.ts";
+import { EPOCH_MS } from "../../sim/world/sim-clock.ts";
+import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.ts";
 
 let cluster: StagedCluster;
 

@@ -1,13 +1,13 @@
 /** Tests alarms on a real node: the routes, the client, the command line and the permissions. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { autoClose } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { Admin } from "../clients/closed-node.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Admin } from "../clients/closed-node.ts";
 
 let node: TestNode;
 let client: Jangada;

@@ -1,10 +1,10 @@
 /** Tests malformed, oversized and slow requests. Each gets an HTTP error and a closed connection. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { jsonOf } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { jsonOf } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

@@ -1,6 +1,6 @@
 /** Tests that boolean query parameters accept the spellings that other languages produce, such as True and 1. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -5,12 +5,12 @@ import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { parsedResponse } from "../../support/raw-http.js";
-import { root } from "../tls/certificates.js";
-import { placeOf, startTlsNode, type TlsNode } from "../tls/support.js";
-import { as, ask, PASSWORD } from "./access/closed-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { parsedResponse } from "../../support/raw-http.ts";
+import { root } from "../tls/certificates.ts";
+import { placeOf, startTlsNode, type TlsNode } from "../tls/support.ts";
+import { as, ask, PASSWORD } from "./access/closed-host.ts";
 
 const PATH = "/topics/a/messages";
 const NDJSON = { "Content-Type": "application/x-ndjson" };

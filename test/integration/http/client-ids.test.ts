@@ -1,11 +1,11 @@
 /** Tests that every client and session can be looked up and removed, whatever its id. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { ask } from "./access/closed-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { ask } from "./access/closed-host.ts";
 
 let node: TestNode;
 beforeAll(async () => {

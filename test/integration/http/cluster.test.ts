@@ -1,10 +1,10 @@
 /** Tests the cluster over HTTP: status, membership, leadership, consistent reads, positions and responses without a leader. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { callsTo, postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { callsTo, postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
 
 let host: HttpHost;
 beforeEach(async () => {

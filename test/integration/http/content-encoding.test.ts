@@ -1,10 +1,10 @@
 /** Tests compressed request bodies: they are decompressed before publishing, and cannot exhaust the memory. */
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

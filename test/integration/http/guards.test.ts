@@ -1,8 +1,8 @@
 /** Tests which unknown parameters, headers and fields a route rejects or ignores. guarantees/guards.slow.test.ts covers all routes. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ask, type Headers } from "./access/closed-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ask, type Headers } from "./access/closed-host.ts";
 
 const PUBLISH = "POST /topics/heat/messages";
 const DELETE = "DELETE /topics/heat";

@@ -1,8 +1,8 @@
 /** Tests reading a topic's stored messages: paging, limits, formats, trimmed history and the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { callsTo, publishMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { callsTo, publishMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 let ids: string[];

@@ -1,9 +1,9 @@
 /** Tests Idempotency-Key: a repeated publish is stored once and gets the same response. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
+import { expectProblem } from "../../support/answers.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

@@ -1,6 +1,6 @@
 /** Tests that /openapi.json is complete OpenAPI 3.1 and matches the routes. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 type Json = { readonly [key: string]: Json } & { readonly [at: number]: Json };
 interface Operation {

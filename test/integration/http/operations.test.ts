@@ -1,11 +1,11 @@
 import { createServer } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
 
 const hosts: HttpHost[] = [];
 async function host(...args: Parameters<typeof startHttpHost>): Promise<HttpHost> {

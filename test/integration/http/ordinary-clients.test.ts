@@ -1,8 +1,8 @@
 /** Tests the quirks of ordinary clients: default content types, byte order marks and extra slashes in URLs. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { RawConnection } from "../../support/raw-http.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { RawConnection } from "../../support/raw-http.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

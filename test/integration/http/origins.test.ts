@@ -1,8 +1,8 @@
 /** Tests --cors-origins: listed origins may send any request and open WebSockets, and other origins may not. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { answerTo, closeAll } from "../../support/websocket-host.js";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { answerTo, closeAll } from "../../support/websocket-host.ts";
 
 const LISTED = [
   "https://app.example",

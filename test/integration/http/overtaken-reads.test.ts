@@ -1,8 +1,8 @@
 /** Tests reads during which retention removes the message that was about to be read. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { jsonOf } from "../../support/answers.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { jsonOf } from "../../support/answers.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 /** Tests the node's web pages: every referenced file is served, nothing is loaded from other hosts, and caching works. */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { RawConnection } from "../../support/raw-http.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { RawConnection } from "../../support/raw-http.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 let node: TestNode;
 let html: string;

@@ -2,11 +2,11 @@
 import { once } from "node:events";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { postMessage } from "../../support/http-calls.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 
 const HEADER = "jangada-unknown-parameters";
 

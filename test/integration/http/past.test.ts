@@ -1,9 +1,9 @@
 /** Tests `last`, `since` and `before` on history, and reading messages and retained messages by filter. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { as, closedHost, grant, revoke } from "./access/closed-host.js";
+import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { as, closedHost, grant, revoke } from "./access/closed-host.ts";
 
 const NDJSON = { accept: "application/x-ndjson" };
 const MINUTE_MS = 60_000;

@@ -1,9 +1,9 @@
 /** Tests /pins, the charts that a user pins to the dashboard. It uses a real node, because pins are stored in a reserved topic. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { basicAuth, sendJson } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { Admin } from "../clients/closed-node.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { basicAuth, sendJson } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { Admin } from "../clients/closed-node.ts";
 
 it("each user has private dashboard pins, which need no grant and cannot be written by a publish", async () => {
   const node = await autoClose(startTestNode());

@@ -3,10 +3,10 @@
  * that a thousand requests in one packet do not put a thousand responses in memory.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
-import { RawConnection } from "../../support/raw-http.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.ts";
+import { RawConnection } from "../../support/raw-http.ts";
 
 /** Lets a test count and delay history reads. */
 class WatchedBroker extends HttpTestBroker {

@@ -1,8 +1,8 @@
 /** Tests MQTT 5 properties over HTTP: the headers of a publish appear in history, streams and the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 
 const HEADERS: [string, string][] = [
   ["Jangada-User-Property", "unit=%C2%B0C"],

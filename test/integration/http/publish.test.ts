@@ -1,14 +1,14 @@
 /** Tests HTTP publishing over real sockets: single messages, batches, acknowledgements and rejections. */
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ERROR_CODES, type ErrorCode } from "../../../src/base/errors.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.js";
-import type { PublishCommand } from "../../../src/state-machine/command.js";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { callsTo, postMessage } from "../../support/http-calls.js";
-import { HTTP_BUDGET_BYTES, type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
+import { ERROR_CODES, type ErrorCode } from "../../../src/base/errors.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.ts";
+import type { PublishCommand } from "../../../src/state-machine/command.ts";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { callsTo, postMessage } from "../../support/http-calls.ts";
+import { HTTP_BUDGET_BYTES, type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

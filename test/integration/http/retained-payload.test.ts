@@ -1,7 +1,7 @@
 /** Tests reading a retained message as a raw payload. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

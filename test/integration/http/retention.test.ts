@@ -1,7 +1,7 @@
 /** Tests the routes for retention rules, on a real node and through its edge. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { edgeOf, started } from "../edges/stage.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { edgeOf, started } from "../edges/stage.ts";
 
 it("retention rules can be set, explained and removed, and a dry run changes nothing", async () => {
   const member = await started();

@@ -1,10 +1,10 @@
 /** Tests how a series interprets typical data from home automation devices. */
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.js";
-import { jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { as, closedHost, grant } from "./access/closed-host.js";
+import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.ts";
+import { jsonOf } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { as, closedHost, grant } from "./access/closed-host.ts";
 
 const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
 const START_MS = Date.parse("2030-03-30T00:00:00Z");

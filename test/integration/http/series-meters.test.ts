@@ -1,7 +1,7 @@
 /** Tests time series of meter readings, such as electricity use. A total must be correct, or come with a warning. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 const MINUTE_MS = 60_000;
 const START_MS = Date.parse("2030-03-30T00:00:00Z");

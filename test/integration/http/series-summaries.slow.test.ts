@@ -1,12 +1,12 @@
 /** Tests the summaries that a node precomputes for time series: they are built in the background, used after a restart, and erased. */
 import { readdirSync } from "node:fs";
 import { expect, it, vi } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { MessageReader } from "../../../src/replica/reading/message-reader.js";
-import { autoClose } from "../../support/cleanup.js";
-import { sendJson } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { MessageReader } from "../../../src/replica/reading/message-reader.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { sendJson } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
 
 const START_MS = Date.parse("2024-01-01");
 const READINGS = 40_000;

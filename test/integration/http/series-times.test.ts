@@ -1,7 +1,7 @@
 /** Tests that a series gives each amount to the time in which it happened, and never mixes units. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada, type SeriesOptions } from "../../../clients/js/src/index.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { Jangada, type SeriesOptions } from "../../../clients/js/src/index.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 const HOUR_MS = 3_600_000;
 let host: HttpHost;

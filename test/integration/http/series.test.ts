@@ -1,17 +1,17 @@
 /** Tests GET /topic/series, which aggregates a topic's messages into a time series. */
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
-import type { Series } from "../../../clients/js/src/history/series.js";
-import { numericFieldsOf, parseNumericValue } from "../../../common/fields.js";
-import { HistoryReads } from "../../../src/protocols/http/history/history-reads.js";
-import { fieldPathOf } from "../../../src/protocols/http/history/series-query.js";
-import { POINTS_MAX } from "../../../src/store/series/grid.js";
-import { LineReader } from "../../../src/store/series/line.js";
-import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
-import { sample } from "../../support/effort.js";
-import { numberAt } from "../../support/fields.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { as, closedHost, grant, revoke } from "./access/closed-host.js";
+import type { Series } from "../../../clients/js/src/history/series.ts";
+import { numericFieldsOf, parseNumericValue } from "../../../common/fields.ts";
+import { HistoryReads } from "../../../src/protocols/http/history/history-reads.ts";
+import { fieldPathOf } from "../../../src/protocols/http/history/series-query.ts";
+import { POINTS_MAX } from "../../../src/store/series/grid.ts";
+import { LineReader } from "../../../src/store/series/line.ts";
+import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.ts";
+import { sample } from "../../support/effort.ts";
+import { numberAt } from "../../support/fields.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { as, closedHost, grant, revoke } from "./access/closed-host.ts";
 
 const HOUR_MS = 3_600_000;
 let host: HttpHost;

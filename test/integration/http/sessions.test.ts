@@ -1,17 +1,17 @@
 /** Tests listing, showing and deleting MQTT sessions over HTTP, and disconnecting clients on any node. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
-import type { ConnectedClient } from "../../../src/protocols/protocol-server.js";
+import type { ConnectedClient } from "../../../src/protocols/protocol-server.ts";
 import type {
   OpenSessionCommand,
   SessionCommand,
   SubscriptionOptions,
   Will,
-} from "../../../src/state-machine/command.js";
-import { NO_PROPERTIES, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { CommandResult, Opened } from "../../../src/state-machine/effects.js";
-import { expectProblem } from "../../support/answers.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+} from "../../../src/state-machine/command.ts";
+import { NO_PROPERTIES, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import type { CommandResult, Opened } from "../../../src/state-machine/effects.ts";
+import { expectProblem } from "../../support/answers.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 interface Row {
   readonly clientId: string;

@@ -2,11 +2,11 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import { until } from "../../support/until.js";
-import { as, closedHost, grant, limit, revoke } from "./access/closed-host.js";
+import type { HttpServerOptions } from "../../../src/protocols/http/server/server.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import { until } from "../../support/until.ts";
+import { as, closedHost, grant, limit, revoke } from "./access/closed-host.ts";
 
 const PATH = "/topics/a/messages";
 const STATUS_LINE = /(?=HTTP\/1\.1 \d{3} )/;

@@ -1,9 +1,9 @@
 /** Tests slow request bodies: the timeout applies to progress, not to the total duration. The tests use a manual clock. */
 import { afterEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
 
 const PATIENCE_MS = 5_000;
 /** The smallest amount of body data that must arrive within one timeout period. */

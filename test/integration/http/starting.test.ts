@@ -1,16 +1,16 @@
 /** Tests a node that waits for its peers: over HTTP it is healthy but not ready, and later it serves on the same port. */
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
-import type { Child } from "../../../load/lib/children.js";
-import { spawnServer } from "../../../load/lib/server.js";
+import type { Child } from "../../../load/lib/children.ts";
+import { spawnServer } from "../../../load/lib/server.ts";
 import {
   freePort,
   isReady,
   removeDirectory,
   temporaryDirectory,
   waitUntil,
-} from "../../../load/lib/support.js";
-import { PATIENCE_MS } from "../../support/until.js";
+} from "../../../load/lib/support.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 const root = temporaryDirectory("starting");
 const nodes: Child[] = [];

@@ -1,11 +1,11 @@
 /** Tests streams with `until=end` after retention has removed their messages. Time is simulated, so that empty topics expire. */
 import { expect, it, vi } from "vitest";
-import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { StagedCluster } from "../guarantees/staged-cluster.js";
+import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { StagedCluster } from "../guarantees/staged-cluster.ts";
 
 it.each(["a member", "an edge"])(
   "a stream with %s reports a gap for removed messages, also after the empty topic has expired",

@@ -3,8 +3,8 @@
  * decodes a path and merges its slashes if `proxy_pass` ends with a path. Apache does the same if it allows `%2F`.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

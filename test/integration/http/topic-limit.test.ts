@@ -1,9 +1,9 @@
 /** Tests that the broker's own topics do not count towards `--max-topics`. */
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
-import { clientAt } from "../edges/stage.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { clientAt } from "../edges/stage.ts";
 
 it("the topics of raised alarms do not count towards the topic limit", async () => {
   const node = await startTestNode({ topicsMax: 10 });

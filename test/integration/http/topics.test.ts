@@ -1,8 +1,8 @@
 /** Tests creating, reading, changing, listing and deleting topics over HTTP. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
 
 let host: HttpHost;
 beforeAll(async () => {

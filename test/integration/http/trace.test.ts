@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, expect, it, onTestFinished } from "vitest";
-import { receiver } from "../../support/endpoints.js";
-import { ask2, sessionAt } from "../tls/http2-client.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
-import { ask } from "./access/closed-host.js";
+import { receiver } from "../../support/endpoints.ts";
+import { ask2, sessionAt } from "../tls/http2-client.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
+import { ask } from "./access/closed-host.ts";
 
 const origin = "https://app.test";
 const { node, https, close } = await startTlsNode({ corsOrigins: [origin] });

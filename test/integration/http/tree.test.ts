@@ -1,7 +1,7 @@
 /** Tests GET /tree, which gives the dashboard its topic tree: rows, latest values, search and permissions. */
 import { expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { as, closedHost, grant, type Headers, openHost, revoke } from "./access/closed-host.js";
+import { until } from "../../support/until.ts";
+import { as, closedHost, grant, type Headers, openHost, revoke } from "./access/closed-host.ts";
 
 type Host = Awaited<ReturnType<typeof openHost>>;
 

@@ -3,15 +3,15 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
-import { Transfer, type TransferQueue } from "../../../src/protocols/transfer-queue.js";
-import { buffersOf } from "../../support/buffers.js";
-import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { ResponseBudget } from "../../../src/protocols/http/response-budget.ts";
+import { Transfer, type TransferQueue } from "../../../src/protocols/transfer-queue.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.ts";
 
 const MIB = 1024 * 1024;
 /** The timeout for transferring megabytes over sockets. */

@@ -5,13 +5,13 @@
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { HttpListener } from "../../../src/protocols/http/server/listener.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { HttpListener } from "../../../src/protocols/http/server/listener.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.ts";
 
 /** Larger than the socket buffers. */
 const LARGE = Buffer.alloc(8 * 1024 * 1024, "x");

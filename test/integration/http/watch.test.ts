@@ -4,8 +4,8 @@ import { Jangada } from "jangada";
 import { type StreamOptions, sendStream } from "jangada/streams";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
-import { listening } from "../../support/endpoints.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { listening } from "../../support/endpoints.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 let node: TestNode;
 let client: Jangada;

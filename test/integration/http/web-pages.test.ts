@@ -4,12 +4,12 @@
  */
 import { hostname } from "node:os";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { problemCodeIn, RawConnection } from "../../support/raw-http.js";
-import { startTestNode } from "../../support/test-node.js";
-import { answerTo, closeAll } from "../../support/websocket-host.js";
+import { expectProblem } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { problemCodeIn, RawConnection } from "../../support/raw-http.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { answerTo, closeAll } from "../../support/websocket-host.ts";
 
 const LISTED = "https://app.example";
 let host: HttpHost;

@@ -1,8 +1,8 @@
 /** Fuzzes the WebSocket endpoint with split, merged and corrupt frames. The server must stay healthy and leak no connection. */
 import fc from "fast-check";
 import { afterEach, expect, it } from "vitest";
-import { clientFrame } from "../../support/websocket-frames.js";
-import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.js";
+import { clientFrame } from "../../support/websocket-frames.ts";
+import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.ts";
 
 afterEach(closeAll);
 

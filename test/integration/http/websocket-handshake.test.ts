@@ -1,7 +1,7 @@
 /** Tests the WebSocket opening handshake at /mqtt and other paths, and requests for other upgrades. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { parsedResponse, problemCodeIn } from "../../support/raw-http.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { parsedResponse, problemCodeIn } from "../../support/raw-http.ts";
 import {
   ACCEPT,
   answerTo,
@@ -11,7 +11,7 @@ import {
   openUpgraded,
   sendOpening,
   startServing,
-} from "../../support/websocket-host.js";
+} from "../../support/websocket-host.ts";
 
 afterEach(closeAll);
 

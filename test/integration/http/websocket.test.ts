@@ -1,9 +1,9 @@
 /** Tests data transfer, resource limits and closing on a WebSocket at GET /mqtt. The tests stand in for the MQTT server. */
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { clientFrame, Opcode } from "../../support/websocket-frames.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { clientFrame, Opcode } from "../../support/websocket-frames.ts";
 import {
   bytesFrom,
   client,
@@ -14,7 +14,7 @@ import {
   openRaw,
   openUpgraded,
   startServing,
-} from "../../support/websocket-host.js";
+} from "../../support/websocket-host.ts";
 
 afterEach(closeAll);
 

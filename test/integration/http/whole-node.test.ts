@@ -1,9 +1,9 @@
 /** Tests HTTP against a real node with its data on disk: acknowledged messages and event ids survive a restart. */
 import { expect, it } from "vitest";
-import { expectProblem, jsonOf } from "../../support/answers.js";
-import { postMessage } from "../../support/http-calls.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { expectProblem, jsonOf } from "../../support/answers.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 const TOPIC = "pra%C3%A7a%2F1";
 

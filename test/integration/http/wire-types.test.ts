@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { TYPES_START, WIRE_COMMAND, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.js";
-import { readText } from "../../tidy/source.js";
+import { TYPES_START, WIRE_COMMAND, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.ts";
+import { readText } from "../../tidy/source.ts";
 
 it(`${WIRE_FILE} was generated from the current schemas`, async () => {
   const text = readText(WIRE_FILE);

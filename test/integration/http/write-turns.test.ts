@@ -1,8 +1,8 @@
 /** Tests how the writes of a busy HTTP client wait for their turns, and how a rate limit charges its batches. */
 import { connect } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { as, ask, closedHost, grant, limit, openHost, user } from "./access/closed-host.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { as, ask, closedHost, grant, limit, openHost, user } from "./access/closed-host.ts";
 
 const post = (body: string): string =>
   `POST /topics/a/messages HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`;

@@ -1,10 +1,10 @@
 /** Tests that one user cannot use up the storage that is set aside for imported readings. */
 import { expect, it } from "vitest";
-import type { Jangada } from "../../../clients/js/src/index.js";
-import { noise } from "../../../load/lib/noise.js";
-import { eventually } from "../../support/eventually.js";
-import { started } from "../edges/stage.js";
-import { clientOf, minutes } from "./support.js";
+import type { Jangada } from "../../../clients/js/src/index.ts";
+import { noise } from "../../../load/lib/noise.ts";
+import { eventually } from "../../support/eventually.ts";
+import { started } from "../edges/stage.ts";
+import { clientOf, minutes } from "./support.ts";
 
 async function withImportBudget(bytes: number): Promise<{ root: Jangada; ana: Jangada }> {
   const node = await started();

@@ -1,11 +1,11 @@
 /** Tests imported readings on several nodes, under retention, and in backups. */
 import { expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { nodeIn, said } from "../backup/support.js";
-import { read } from "../clients/reading.js";
-import { edgeOf, post, started, threeMembers } from "../edges/stage.js";
-import { clientOf, minutes } from "./support.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { nodeIn, said } from "../backup/support.ts";
+import { read } from "../clients/reading.ts";
+import { edgeOf, post, started, threeMembers } from "../edges/stage.ts";
+import { clientOf, minutes } from "./support.ts";
 
 it("each value is stored once when all members and an edge import overlapping data concurrently", async () => {
   const members = await threeMembers();

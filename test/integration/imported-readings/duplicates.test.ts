@@ -1,10 +1,10 @@
 /** Tests that no value is stored twice, even when imports overlap each other or live readings. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { MessageReader } from "../../../src/replica/reading/message-reader.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { read } from "../clients/reading.js";
-import { post } from "../edges/stage.js";
-import { clientOf, minutes, START_MS } from "./support.js";
+import { MessageReader } from "../../../src/replica/reading/message-reader.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { read } from "../clients/reading.ts";
+import { post } from "../edges/stage.ts";
+import { clientOf, minutes, START_MS } from "./support.ts";
 
 let node: TestNode;
 beforeAll(async () => {

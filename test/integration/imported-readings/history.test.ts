@@ -3,13 +3,13 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
-import { DiskWatch } from "../../../src/replica/disk/disk-watch.js";
-import { said } from "../backup/support.js";
-import { node as httpServer, json } from "../cli/support.js";
-import { read } from "../clients/reading.js";
-import { clientAt, post, started, subscribed } from "../edges/stage.js";
-import { clientOf, minutes } from "./support.js";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
+import { DiskWatch } from "../../../src/replica/disk/disk-watch.ts";
+import { said } from "../backup/support.ts";
+import { node as httpServer, json } from "../cli/support.ts";
+import { read } from "../clients/reading.ts";
+import { clientAt, post, started, subscribed } from "../edges/stage.ts";
+import { clientOf, minutes } from "./support.ts";
 
 it("imported readings reach no subscriber, consumer or alarm, and do not become the current value", async () => {
   const node = await started();

@@ -1,8 +1,8 @@
 /** Tests that time series show imported and live readings together. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type { SeriesOptions } from "../../../clients/js/src/index.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { clientOf, minutes, START_MS } from "./support.js";
+import type { SeriesOptions } from "../../../clients/js/src/index.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { clientOf, minutes, START_MS } from "./support.ts";
 
 let node: TestNode;
 beforeAll(async () => {

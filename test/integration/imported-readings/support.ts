@@ -1,6 +1,6 @@
 /** Clients and readings for the tests of imports. */
 import { onTestFinished } from "vitest";
-import { type ImportedReading, Jangada } from "../../../clients/js/src/index.js";
+import { type ImportedReading, Jangada } from "../../../clients/js/src/index.ts";
 
 export const START_MS = Date.UTC(2021, 0, 1);
 

@@ -1,9 +1,9 @@
 /** Tests that a node with a heap of 256 MiB survives the MQTT packets that cost it the most memory. */
 import { generate } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
-import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
-import { sample } from "../../support/effort.js";
-import { CALLERS, converse, type Role, retain, staged, subscribe, times, unsubscribe } from "./stage.js";
+import { connectPacket, packet } from "../../../load/lib/mqtt-packets.ts";
+import { sample } from "../../support/effort.ts";
+import { CALLERS, converse, type Role, retain, staged, subscribe, times, unsubscribe } from "./stage.ts";
 
 interface Case {
   readonly clients: number;

@@ -1,6 +1,6 @@
 /** Generates the largest requests that /openapi.json allows. They contain no addresses, so they never make a node call another host. */
-import { sample } from "../../support/effort.js";
-import { times } from "./stage.js";
+import { sample } from "../../support/effort.ts";
+import { times } from "./stage.ts";
 
 /** The name shared by the test node's largest topic, consumer and user, so that it is valid for every name parameter. */
 export const NAME = "large";

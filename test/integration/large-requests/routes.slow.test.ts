@@ -3,9 +3,9 @@ import { setMaxListeners } from "node:events";
 import { gzipSync } from "node:zlib";
 import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
-import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
-import { connectPacket } from "../../../load/lib/mqtt-packets.js";
-import { sample } from "../../support/effort.js";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.ts";
+import { connectPacket } from "../../../load/lib/mqtt-packets.ts";
+import { sample } from "../../support/effort.ts";
 import {
   bodiesOf,
   GROUP,
@@ -15,7 +15,7 @@ import {
   operationsOf,
   targetOf,
   variantsOf,
-} from "./requests.js";
+} from "./requests.ts";
 import {
   type Asked,
   ask,
@@ -29,7 +29,7 @@ import {
   staged,
   subscribe,
   times,
-} from "./stage.js";
+} from "./stage.ts";
 
 type Headers = NonNullable<Asked["headers"]>;
 

@@ -4,9 +4,9 @@ import { Agent, type IncomingMessage, request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { PacketReader, PUBLISH, packet, readPublish } from "../../../load/lib/mqtt-packets.js";
-import { type Server, startEdge, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { PacketReader, PUBLISH, packet, readPublish } from "../../../load/lib/mqtt-packets.ts";
+import { type Server, startEdge, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 export const CALLERS = 60;
 export const MIB = 1024 * 1024;

@@ -5,15 +5,15 @@ import { get, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import WebSocket from "ws";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { buffersOf } from "../../support/buffers.js";
-import { autoClose } from "../../support/cleanup.js";
-import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
-import { until } from "../../support/until.js";
-import { publish } from "../../unit/state-machine/fleet-commands.js";
-import { connectPacket, publishPacket, RawClient, subscribePacket } from "../mqtt/support/raw-client.js";
-import { startMqtt } from "../mqtt/support/server.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { HttpTestBroker, startHttpHost } from "../../support/http-host.ts";
+import { until } from "../../support/until.ts";
+import { publish } from "../../unit/state-machine/fleet-commands.ts";
+import { connectPacket, publishPacket, RawClient, subscribePacket } from "../mqtt/support/raw-client.ts";
+import { startMqtt } from "../mqtt/support/server.ts";
 
 /** A message size that exceeds what the kernel buffers for a client that does not read. */
 const LARGE_BYTES = 8e6;

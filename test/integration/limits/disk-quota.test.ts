@@ -2,9 +2,9 @@
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { basic } from "../../../load/lib/accounts.js";
-import { asLocalAdministrator, post, started } from "../edges/stage.js";
-import { manage, said } from "../requests/stage.js";
+import { basic } from "../../../load/lib/accounts.ts";
+import { asLocalAdministrator, post, started } from "../edges/stage.ts";
+import { manage, said } from "../requests/stage.ts";
 
 const MIB = 2 ** 20;
 const password = "a long enough password";

@@ -1,14 +1,14 @@
 /** Tests that a payload of exactly the default limit passes through each feature that carries a message. */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { autoClose } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { connectBridge, sideAt } from "../bridge/support.js";
-import { Api, receiptsOf } from "../consumers/api.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { connectBridge, sideAt } from "../bridge/support.ts";
+import { Api, receiptsOf } from "../consumers/api.ts";
 
 /** Bytes that are no UTF-8, so that JSON and event streams carry them in base64. */
 const PAYLOAD = Buffer.alloc(8 * 1024 * 1024, Buffer.of(0xff, 0, 10, 7, 0x80));

@@ -2,11 +2,11 @@
 import { connect } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
-import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../../../load/campaigns/memory/fleet.js";
-import { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { askOnce } from "../../../load/lib/http-client.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
+import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../../../load/campaigns/memory/fleet.ts";
+import { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { askOnce } from "../../../load/lib/http-client.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
 
 /** Shrink V8's young generation too. Otherwise V8 would spend half of its time on full collections with so small a heap. */
 const SMALL_HEAP = ["--max-old-space-size=56", "--max-semi-space-size=1"];

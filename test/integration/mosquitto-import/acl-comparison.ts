@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import mqtt, { type MqttClient } from "mqtt";
 import { expect } from "vitest";
-import { freePort, waitUntil } from "../../../load/lib/support.js";
-import type { Difference } from "../../../src/services/security/mosquitto-acl.js";
-import { autoClose } from "../../support/cleanup.js";
+import { freePort, waitUntil } from "../../../load/lib/support.ts";
+import type { Difference } from "../../../src/services/security/mosquitto-acl.ts";
+import { autoClose } from "../../support/cleanup.ts";
 import {
   type AclClient,
   type AclFile,
@@ -14,9 +14,9 @@ import {
   type Right,
   TOPICS,
   VERSION_TOPIC,
-} from "../../support/mosquitto-acl.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.js";
+} from "../../support/mosquitto-acl.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.ts";
 
 /** The numbers of files, by the kind of client that lost something which the import reported. */
 export interface Tally {

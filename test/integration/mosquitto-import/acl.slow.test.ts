@@ -1,7 +1,7 @@
 /** Compares the import of many ACL files with deny lines against a real mosquitto. `TEST_SEED` selects the files. */
 import { expect, it } from "vitest";
-import { compareAclFiles } from "./acl-comparison.js";
-import { mosquittoOr } from "./support.js";
+import { compareAclFiles } from "./acl-comparison.ts";
+import { mosquittoOr } from "./support.ts";
 
 const FILES = 200;
 

@@ -1,10 +1,10 @@
 /** Tests the import of ACL files with deny lines: against a real mosquitto, and in repeated imports. */
 import { rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { compareAclFiles } from "./acl-comparison.js";
-import { mosquittoOr, Site } from "./support.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { compareAclFiles } from "./acl-comparison.ts";
+import { mosquittoOr, Site } from "./support.ts";
 
 const ACL = "user ann\ntopic read home/#\ntopic deny home/safe/#\npattern write d/#\npattern deny d/key\n";
 

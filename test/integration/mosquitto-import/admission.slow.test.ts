@@ -4,11 +4,11 @@ import { existsSync, readFileSync } from "node:fs";
 import { request } from "node:http";
 import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { parseServeConfig } from "../../../src/cli/import/plan/plan.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { root as otherAuthority } from "../tls/certificates.js";
-import { clientOf, mosquittoOr, OWN_ACCOUNT, Site, startMosquitto } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { parseServeConfig } from "../../../src/cli/import/plan/plan.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { root as otherAuthority } from "../tls/certificates.ts";
+import { clientOf, mosquittoOr, OWN_ACCOUNT, Site, startMosquitto } from "./support.ts";
 
 const TLS = "certfile @/certs/server.pem\nkeyfile @/certs/server.key\ncafile @/certs/ca.pem";
 const REQUIRED = `${TLS}\nrequire_certificate true`;

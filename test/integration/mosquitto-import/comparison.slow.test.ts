@@ -1,9 +1,9 @@
 /** Tests that a bridge imported from mosquitto behaves like the original. `npm run campaign bridge-comparison` has more cases. */
 import { expect, it } from "vitest";
-import { compare } from "../../../load/campaigns/bridge-comparison/comparison.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { PROGRAM } from "../cli/support.js";
-import { mosquittoOr } from "./support.js";
+import { compare } from "../../../load/campaigns/bridge-comparison/comparison.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { mosquittoOr } from "./support.ts";
 
 it.for([
   ["prefixes", "5.0"],

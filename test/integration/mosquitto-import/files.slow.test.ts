@@ -2,11 +2,11 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { describe, expect, it } from "vitest";
-import { NUMBERS, SCOPES, SWITCHES } from "../../../src/cli/import/conf/options.js";
-import { type MosquittoVersion, readConf } from "../../../src/cli/import/conf/read-conf.js";
-import { errorCount, planOf } from "../../../src/cli/import/plan/plan.js";
-import { formatImportReport } from "../../../src/cli/import/report.js";
-import { Site } from "./support.js";
+import { NUMBERS, SCOPES, SWITCHES } from "../../../src/cli/import/conf/options.ts";
+import { type MosquittoVersion, readConf } from "../../../src/cli/import/conf/read-conf.ts";
+import { errorCount, planOf } from "../../../src/cli/import/plan/plan.ts";
+import { formatImportReport } from "../../../src/cli/import/report.ts";
+import { Site } from "./support.ts";
 
 const HASH = `$6$${Buffer.alloc(12).toString("base64")}$${Buffer.alloc(64).toString("base64")}`;
 const FILES = {

@@ -3,12 +3,12 @@ import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
-import { jangada } from "../cli/in-process.js";
-import { PROGRAM } from "../cli/support.js";
-import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site } from "./support.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { jangada } from "../cli/in-process.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site } from "./support.ts";
 
 const TLS = "certfile @/certs/server.pem\nkeyfile @/certs/server.key";
 

@@ -1,10 +1,10 @@
 /** Tests the mosquitto import against a running node: what it adds, what it keeps, and how it reports a bridge that cannot connect. */
 import { readFileSync, rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { clientOf, mosquittoOr, OWN_ACCOUNT, Site, startMosquitto } from "./support.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { clientOf, mosquittoOr, OWN_ACCOUNT, Site, startMosquitto } from "./support.ts";
 
 async function nodeOf(site: Site, more: Parameters<typeof startTestNode>[0] = {}) {
   const node: TestNode = await startTestNode({ dataDir: site.path("data"), ...more });

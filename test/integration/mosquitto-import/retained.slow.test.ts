@@ -4,10 +4,10 @@ import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import type { IPublishPacket } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort, waitUntil } from "../../../load/lib/support.js";
-import { sample } from "../../support/effort.js";
-import { startTestNode } from "../../support/test-node.js";
-import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.js";
+import { freePort, waitUntil } from "../../../load/lib/support.ts";
+import { sample } from "../../support/effort.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.ts";
 
 /** The number of retained messages. It far exceeds mosquitto's queue, and in a full run also MQTT's 65,535 packet ids. */
 const MANY = sample(2_000, 100_000);

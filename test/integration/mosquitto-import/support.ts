@@ -6,11 +6,11 @@ import { userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { expect, onTestFinished, type TestContext } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { waitUntil } from "../../../load/lib/support.js";
-import { run } from "../cli/in-process.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { waitUntil } from "../../../load/lib/support.ts";
+import { run } from "../cli/in-process.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
 
 export const PATIENCE_MS = 30_000;
 

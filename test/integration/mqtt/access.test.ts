@@ -1,12 +1,12 @@
 /** Tests permissions that change during a connection, and per-user limits. test/integration/access has the permission matrix. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { until } from "../../support/until.js";
-import { change, grant, limit, revoke, user } from "../../unit/access/changes.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { until } from "../../support/until.ts";
+import { change, grant, limit, revoke, user } from "../../unit/access/changes.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 import {
   connack,
   connected,
@@ -15,7 +15,7 @@ import {
   publishPacket,
   subscribe,
   subscribePacket,
-} from "./support/v5.js";
+} from "./support/v5.ts";
 
 let server: TestServer;
 /** The delays that the MQTT server has asked its clock for, in milliseconds. The clock itself does not advance. */

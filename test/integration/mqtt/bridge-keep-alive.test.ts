@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { generate, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
+import { startTestNode } from "../../support/test-node.ts";
 
 /** The number of messages. Sending them all takes longer than the keep-alive timeout of 1.5 seconds. */
 const MESSAGES = 20;

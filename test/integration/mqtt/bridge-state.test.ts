@@ -1,13 +1,13 @@
 /** Tests `$SYS/broker/connection/ID/state`, the only topic under `$` that clients may publish to. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { change, grant, loginOf, revoke, user } from "../../unit/access/changes.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { Driver } from "../../unit/state-machine/driver.js";
-import { open } from "../../unit/state-machine/session-script.js";
-import { Admin } from "../clients/closed-node.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
+import { eventually } from "../../support/eventually.ts";
+import { change, grant, loginOf, revoke, user } from "../../unit/access/changes.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { Driver } from "../../unit/state-machine/driver.ts";
+import { open } from "../../unit/state-machine/session-script.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
 
 const { node, close } = await startTlsNode();
 afterAll(close);

@@ -4,8 +4,8 @@
  * flag, so that its broker can retain them too.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
 
 const RETAIN = 1;
 const KEPT_BRIDGE = "10 10 00 04 'MQTT' 84 00 00 3c 00 04 'site'";

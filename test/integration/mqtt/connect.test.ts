@@ -1,6 +1,6 @@
 /** Tests CONNECT and CONNACK (MQTT 3.1.1, sections 3.1 and 3.2), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
+import { until } from "../../support/until.ts";
 import {
   bytes,
   connectPacket,
@@ -9,8 +9,8 @@ import {
   RawClient,
   subscribePacket,
   text,
-} from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+} from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 beforeEach(async () => {

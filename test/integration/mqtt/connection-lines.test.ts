@@ -1,10 +1,10 @@
 /** Tests what a node logs, at the default log level, when MQTT and SSE clients connect, disconnect or are refused. */
 import { afterAll, expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { Admin } from "../clients/closed-node.js";
-import { type Line, mqttAt, placeOf, startTlsNode } from "../tls/support.js";
-import { bytes, connectPacket, packet, RawClient } from "./support/raw-client.js";
+import { eventually } from "../../support/eventually.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { type Line, mqttAt, placeOf, startTlsNode } from "../tls/support.ts";
+import { bytes, connectPacket, packet, RawClient } from "./support/raw-client.ts";
 
 const { node, lines, close } = await startTlsNode();
 afterAll(close);

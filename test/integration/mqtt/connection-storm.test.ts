@@ -4,16 +4,16 @@ import { connect } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { ConnectionRateLimiter } from "../../../src/protocols/listen/admission.js";
-import { Ports } from "../../../src/protocols/listen/ports.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { autoClose } from "../../support/cleanup.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
-import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
-import { startMqtt } from "./support/server.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { ConnectionRateLimiter } from "../../../src/protocols/listen/admission.ts";
+import { Ports } from "../../../src/protocols/listen/ports.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
+import { connectPacket, publishPacket, RawClient } from "./support/raw-client.ts";
+import { startMqtt } from "./support/server.ts";
 
 function crowdOf(count: number, perSecond = 400) {
   const clock = new ManualClock();

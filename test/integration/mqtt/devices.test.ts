@@ -2,10 +2,10 @@
 import { pbkdf2Sync } from "node:crypto";
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { Admin, KEY, tokenOf } from "../clients/closed-node.js";
-import { certify, root } from "../tls/certificates.js";
-import { mqttAt, startTlsNode } from "../tls/support.js";
+import { eventually } from "../../support/eventually.ts";
+import { Admin, KEY, tokenOf } from "../clients/closed-node.ts";
+import { certify, root } from "../tls/certificates.ts";
+import { mqttAt, startTlsNode } from "../tls/support.ts";
 
 const { node, mqtts, lines, close } = await startTlsNode();
 afterAll(close);

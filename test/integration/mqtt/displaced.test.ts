@@ -1,9 +1,9 @@
 /** Tests session takeover and other disconnects by the server (MQTT 5.0, 3.1.4 and 4.13), and the reason code of each. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, KEPT, subscribePacket } from "./support/v5.js";
+import { until } from "../../support/until.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, KEPT, subscribePacket } from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

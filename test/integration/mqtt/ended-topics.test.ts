@@ -1,8 +1,8 @@
 /** Tests that subscribers, online or offline, get a topic's messages when it is created again after expiring. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.js";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
 let publisher: RawClient;

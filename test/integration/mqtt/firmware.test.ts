@@ -1,13 +1,13 @@
 /** Tests sending one large message, such as a firmware image, to many slow devices. */
 import { Duplex } from "node:stream";
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { publish } from "../../unit/state-machine/fleet-commands.js";
-import { connectPacket, subscribePacket } from "./support/raw-client.js";
-import { startMqtt } from "./support/server.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { publish } from "../../unit/state-machine/fleet-commands.ts";
+import { connectPacket, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt } from "./support/server.ts";
 
 /** A device that accepts small writes, and never finishes a large one. */
 class SlowDevice extends Duplex {

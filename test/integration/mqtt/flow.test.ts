@@ -1,10 +1,10 @@
 /** Tests flow control and backpressure: unacknowledged, unread and uncommitted data stays bounded, and nothing is lost. */
 import { connect } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { until } from "../../support/until.js";
-import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { until } from "../../support/until.ts";
+import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 beforeEach(async () => {

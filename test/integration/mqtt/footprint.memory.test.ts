@@ -1,11 +1,11 @@
 /** Measures the heap that an idle MQTT client and its session use, without the socket. */
 import { Duplex } from "node:stream";
 import { expect, it, onTestFinished } from "vitest";
-import { FANOUT_LIMITS } from "../../support/array-broker.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { heapBytes } from "../../support/garbage.js";
-import { bytes, connectPacket, publishPacket, subscribePacket } from "./support/raw-client.js";
-import { startMqtt } from "./support/server.js";
+import { FANOUT_LIMITS } from "../../support/array-broker.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { heapBytes } from "../../support/garbage.ts";
+import { bytes, connectPacket, publishPacket, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt } from "./support/server.ts";
 
 const CLIENTS = 3_000;
 const CONNECT_FLAGS_AT = 9;

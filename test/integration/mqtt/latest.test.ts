@@ -2,10 +2,10 @@
 import type { MqttClient } from "mqtt";
 import type { ISubackPacket } from "mqtt-packet";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { publishMessage, sendJson } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { edgeOf } from "../edges/stage.js";
+import { publishMessage, sendJson } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { edgeOf } from "../edges/stage.ts";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -4,12 +4,12 @@ import { createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
 import mqtt from "mqtt";
 import { beforeEach, describe, expect, it } from "vitest";
-import { accepts, freePort } from "../../../load/lib/support.js";
-import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { needsLinux } from "../../support/linux.js";
-import { startTestNode } from "../../support/test-node.js";
-import { startMqtt } from "./support/server.js";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { startMqtt } from "./support/server.ts";
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === "::1"),

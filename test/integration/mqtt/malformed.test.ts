@@ -4,10 +4,10 @@
  * test/unit/mqtt/packets.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { until } from "../../support/until.js";
-import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { until } from "../../support/until.ts";
+import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 let bystander: RawClient;

@@ -1,10 +1,10 @@
 /** Tests a client that reaches the limit of 50,000 subscriptions with one packet each, on a real node that another client uses. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { startTestNode } from "../../support/test-node.js";
-import { Hub } from "./support/hub.js";
-import { RawClient } from "./support/raw-client.js";
-import { KEPT } from "./support/v5.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { Hub } from "./support/hub.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { KEPT } from "./support/v5.ts";
 
 const COUNT = limits.subscriptionsMax;
 /** After this many changes, the test checks which topics are delivered. */

@@ -1,12 +1,12 @@
 /** Tests thousands of subscriptions per client. Filters over the limit are refused one by one (MQTT-3.8.4-6), without a disconnect. */
 import { afterEach, expect, it } from "vitest";
-import { type Clock, systemClock } from "../../../src/base/runtime/clock.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import type { SubscribeRequest, Subscription } from "../../../src/topics/subscriber.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import * as v5 from "./support/v5.js";
+import { type Clock, systemClock } from "../../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import type { SubscribeRequest, Subscription } from "../../../src/topics/subscriber.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import * as v5 from "./support/v5.ts";
 
 let server: TestServer;
 afterEach(() => server.close());

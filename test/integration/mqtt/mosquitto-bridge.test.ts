@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt, { type MqttClient } from "mqtt";
 import { expect, it } from "vitest";
-import { Child } from "../../../load/lib/children.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { Child } from "../../../load/lib/children.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 /** Starts mosquitto, and waits until its bridge to the node has connected and subscribed. */
 async function startMosquitto(

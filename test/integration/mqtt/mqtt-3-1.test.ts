@@ -2,14 +2,14 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { jsonOf } from "../../support/answers.js";
-import { eventually } from "../../support/eventually.js";
-import { change, grant, user } from "../../unit/access/changes.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { mqttAt, placeOf, startTlsNode } from "../tls/support.js";
-import { bytes, packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { jsonOf } from "../../support/answers.ts";
+import { eventually } from "../../support/eventually.ts";
+import { change, grant, user } from "../../unit/access/changes.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { mqttAt, placeOf, startTlsNode } from "../tls/support.ts";
+import { bytes, packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 describe("MQTT 3.1 packets", () => {
   let server: TestServer;

@@ -5,8 +5,8 @@
 import { execFile } from "node:child_process";
 import mqtt from "mqtt";
 import { afterEach, beforeEach, describe, expect, it, type TestContext } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 beforeEach(async () => {

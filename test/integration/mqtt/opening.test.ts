@@ -1,8 +1,8 @@
 /** Tests what happens while a CONNECT waits for its session to be committed, and when that commit fails (MQTT 5.0, 3.1.4). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { until } from "../../support/until.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 import {
   type ConnectOptions,
   connack,
@@ -12,7 +12,7 @@ import {
   publishPacket,
   subscribe,
   subscribePacket,
-} from "./support/v5.js";
+} from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

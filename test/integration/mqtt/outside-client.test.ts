@@ -1,9 +1,9 @@
 /** Tests a third-party client, MQTT.js, as applications use it. */
 import type { IClientOptions, MqttClient } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { until } from "../../support/until.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { until } from "../../support/until.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 beforeEach(async () => {

@@ -5,10 +5,10 @@
 import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
-import { runSpecification, SPECIFICATIONS } from "../../../load/conformance/client-session/suite.js";
-import { findProgram } from "../../../load/lib/paths.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { PAHO_SESSION } from "./support/paho-session.js";
+import { runSpecification, SPECIFICATIONS } from "../../../load/conformance/client-session/suite.ts";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { PAHO_SESSION } from "./support/paho-session.ts";
 
 const run = promisify(execFile);
 

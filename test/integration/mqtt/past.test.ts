@@ -10,14 +10,14 @@ import {
   type UserProperties,
 } from "mqtt-packet";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { JangadaError } from "../../../src/base/errors.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { until } from "../../support/until.js";
-import { change, grant, revoke, user } from "../../unit/access/changes.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { bytes, RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { until } from "../../support/until.ts";
+import { change, grant, revoke, user } from "../../unit/access/changes.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { bytes, RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 beforeEach(async () => {

@@ -1,11 +1,11 @@
 /** Tests the replicated state of a session: subscriptions are committed before SUBACK, and a PUBREC before PUBREL. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { until } from "../../support/until.js";
-import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { until } from "../../support/until.ts";
+import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 import {
   connack,
   connected,
@@ -15,7 +15,7 @@ import {
   publishPacket,
   subscribe,
   subscribePacket,
-} from "./support/v5.js";
+} from "./support/v5.ts";
 
 let server: TestServer;
 let publisher: RawClient;

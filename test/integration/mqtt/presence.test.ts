@@ -1,10 +1,10 @@
 /** Tests presence through the user properties of CONNECT, and client events under $clients/, on a real node. */
 import type { IClientOptions } from "mqtt";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { ask } from "../http/access/closed-host.js";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { ask } from "../http/access/closed-host.ts";
 
 let node: TestNode;
 beforeEach(async () => {

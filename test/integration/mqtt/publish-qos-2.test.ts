@@ -1,10 +1,10 @@
 /** Tests QoS 2 publishes byte for byte (MQTT 3.1.1 and 5.0, 4.3.3). A message that is resent before PUBREL is stored only once. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { until } from "../../support/until.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { type ConnectOptions, connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { until } from "../../support/until.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { type ConnectOptions, connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

@@ -1,12 +1,12 @@
 /** Tests inbound PUBLISH and its PUBACK (MQTT 3.1.1, 3.3 and 3.4). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { until } from "../../support/until.js";
-import { publishPacket, RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { until } from "../../support/until.ts";
+import { publishPacket, RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 /** A broker that lets the test choose the result of each publish, and when it arrives. */
 class UndecidedBroker extends FakeBroker {

@@ -1,19 +1,19 @@
 /** Tests what happens to an MQTT client's publishes and connection while its user is over a rate limit. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Client } from "../../../src/protocols/mqtt/client.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
-import { clientFrame, Opcode } from "../../support/websocket-frames.js";
-import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.js";
-import { binary } from "../../support/websocket-mqtt.js";
-import { change, grant, limit, revoke, user } from "../../unit/access/changes.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { bytes, packet, publishPacket, RawClient, text } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import * as v5 from "./support/v5.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { Client } from "../../../src/protocols/mqtt/client.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
+import { clientFrame, Opcode } from "../../support/websocket-frames.ts";
+import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.ts";
+import { binary } from "../../support/websocket-mqtt.ts";
+import { change, grant, limit, revoke, user } from "../../unit/access/changes.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { bytes, packet, publishPacket, RawClient, text } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import * as v5 from "./support/v5.ts";
 
 type Level = 4 | 5;
 

@@ -1,8 +1,8 @@
 /** Runs the first programs of the rate limiter's model test. `npm run rate-model -- --seed S --trace` replays one. */
 import { expect, it } from "vitest";
-import { programOf } from "../../rate-model/generator.js";
-import { Trace } from "../../rate-model/trace.js";
-import { verdictOf } from "../../rate-model/verdict.js";
+import { programOf } from "../../rate-model/generator.ts";
+import { Trace } from "../../rate-model/trace.ts";
+import { verdictOf } from "../../rate-model/verdict.ts";
 
 const SEEDS = Array.from({ length: 40 }, (_, index) => index + 1);
 

@@ -3,12 +3,12 @@
  * PUBREC, a 3.1.1 client gets no acknowledgement, and later messages on the connection are stored.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { ErrorCode } from "../../../src/base/errors.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { packet, RawClient, text } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connected, properties } from "./support/v5.js";
+import type { ErrorCode } from "../../../src/base/errors.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { packet, RawClient, text } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connected, properties } from "./support/v5.ts";
 
 let server: TestServer;
 let lines: object[];

@@ -1,10 +1,10 @@
 /** Tests retained messages (MQTT 3.1.1, 3.3.1.3), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
-import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
+import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 const RETAIN = 1;
 

@@ -7,10 +7,10 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import mqtt from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
-import { eventually } from "../../support/eventually.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connected, publish } from "./support/v5.js";
+import { findProgram } from "../../../load/lib/paths.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connected, publish } from "./support/v5.ts";
 
 const run = promisify(execFile);
 

@@ -1,12 +1,12 @@
 /** Tests the MQTT server's lifecycle and connection limits. */
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it } from "vitest";
-import { FatalError } from "../../../src/base/errors.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { until } from "../../support/until.js";
-import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt } from "./support/server.js";
+import { FatalError } from "../../../src/base/errors.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { until } from "../../support/until.ts";
+import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt } from "./support/server.ts";
 
 it("starting the MQTT server on a port in use fails with an error that names the port and --mqtt-port", async () => {
   const holder = createServer();

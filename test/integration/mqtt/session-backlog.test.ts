@@ -1,8 +1,8 @@
 /** Tests that retention keeps the messages that an offline session needs, up to a size limit, and that any loss is reported. */
 import mqtt, { type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, describe, expect, it } from "vitest";
-import { ageMessages } from "../../support/log-time.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { ageMessages } from "../../support/log-time.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 const PAYLOAD = "p".repeat(16 * 1024);
 

@@ -1,7 +1,7 @@
 /** Tests that the MQTT options of `jangada serve` take effect. */
 import { it } from "vitest";
-import { startTestNode } from "../../support/test-node.js";
-import { RawClient, subscribePacket } from "./support/raw-client.js";
+import { startTestNode } from "../../support/test-node.ts";
+import { RawClient, subscribePacket } from "./support/raw-client.ts";
 
 it("a filter over --max-subscriptions is refused in SUBACK", async () => {
   const node = await startTestNode({ subscriptionsMax: 2 });

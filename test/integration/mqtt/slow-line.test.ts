@@ -1,9 +1,9 @@
 /** Tests clients on slow links: responses do not queue behind a long backlog, and unsubscribed messages are not sent. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { until } from "../../support/until.js";
-import { packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { until } from "../../support/until.ts";
+import { packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 const KIB = 1024;
 /** The most data that may be queued ahead of a response. This is four times the usual amount, to allow for a busy machine. */

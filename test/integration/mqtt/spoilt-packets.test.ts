@@ -1,15 +1,15 @@
 /** Sends packets with a few corrupted bytes to a running server. It must serve or close the client without an internal error. */
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
+import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.ts";
 import {
   connectPacket as connect4,
   publishPacket,
   RawClient,
   subscribePacket,
-} from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connectPacket } from "./support/v5.js";
+} from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connectPacket } from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

@@ -1,9 +1,9 @@
 /** Tests SUBSCRIBE, UNSUBSCRIBE and delivery (MQTT 3.1.1, 3.8 to 3.11 and 4.7), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 let client: RawClient;

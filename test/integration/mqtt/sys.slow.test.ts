@@ -1,8 +1,8 @@
 /** Tests `$SYS/broker/...`: names and values, MQTT 5 subscription options, persistent sessions and rejected publishes. */
 import mqtt, { type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
 
 const SYS_INTERVAL_MS = 40;
 

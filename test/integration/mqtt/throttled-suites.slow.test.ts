@@ -4,14 +4,14 @@
  * they count towards the limit but are never stored.
  */
 import { afterAll, afterEach, beforeEach, describe, expect, vi } from "vitest";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { NO_LIMITS } from "../../../src/base/access/model.js";
-import { Permissions } from "../../../src/base/access/permissions.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { Client } from "../../../src/protocols/mqtt/client.js";
-import { Handover } from "../../../src/protocols/mqtt/handover.js";
-import { Gate } from "../../../src/services/security/gate.js";
-import { bytes } from "./support/raw-client.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { NO_LIMITS } from "../../../src/base/access/model.ts";
+import { Permissions } from "../../../src/base/access/permissions.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { Client } from "../../../src/protocols/mqtt/client.ts";
+import { Handover } from "../../../src/protocols/mqtt/handover.ts";
+import { Gate } from "../../../src/services/security/gate.ts";
+import { bytes } from "./support/raw-client.ts";
 
 const SUITES = [
   "will",

@@ -2,11 +2,11 @@
 import { Duplex } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
-import { connectPacket, RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
+import { connectPacket, RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 const CONNECTIONS_MAX = 10;
 

@@ -3,15 +3,15 @@ import { connect, createServer } from "node:net";
 import type { MqttClient } from "mqtt";
 import { parser } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
-import { memoryBounds } from "../../../src/base/limits/limits.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
-import { serve, startMosquitto } from "../bridge/brokers.js";
-import { connectBridge, sideAt } from "../bridge/support.js";
-import { Api } from "../consumers/api.js";
+import { memoryBounds } from "../../../src/base/limits/limits.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { serve, startMosquitto } from "../bridge/brokers.ts";
+import { connectBridge, sideAt } from "../bridge/support.ts";
+import { Api } from "../consumers/api.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,8 +1,8 @@
 /** Tests that unknown authentication methods and misplaced AUTH packets (MQTT 5.0, 4.12) are refused. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { bytes, RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket } from "./support/v5.js";
+import { bytes, RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket } from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

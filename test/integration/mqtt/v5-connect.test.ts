@@ -1,10 +1,10 @@
 /** Tests MQTT 5.0 CONNECT and CONNACK (3.1, 3.2) byte for byte, and how a connection ends (3.14, 4.13). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
-import { bytes, RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
+import { bytes, RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.ts";
 
 let server: TestServer;
 beforeEach(async () => {

@@ -1,9 +1,9 @@
 /** Tests MQTT 5.0 PUBLISH and its acknowledgements (3.3 to 3.7), byte for byte, from one client to another. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { bytes, RawClient, subscribePacket as subscribe4 } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, publish, publishPacket, subscribe } from "./support/v5.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { bytes, RawClient, subscribePacket as subscribe4 } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, publish, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
 let publisher: RawClient;

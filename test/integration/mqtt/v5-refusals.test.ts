@@ -4,10 +4,10 @@
  * of the decoders have more cases.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import type { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connected, publish, publishPacket, subscribe } from "./support/v5.js";
+import { until } from "../../support/until.ts";
+import type { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connected, publish, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
 let bystander: RawClient;

@@ -1,9 +1,9 @@
 /** Tests persistent sessions (MQTT 5.0, 4.1, 4.4, 4.6), byte for byte, on one broker. Failover between nodes is tested elsewhere. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.js";
+import { until } from "../../support/until.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
 let publisher: RawClient;

@@ -1,9 +1,9 @@
 /** Tests MQTT 5.0 SUBSCRIBE and UNSUBSCRIBE (3.8 to 3.11, 4.8), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } from "./support/v5.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } from "./support/v5.ts";
 
 let server: TestServer;
 let client: RawClient;

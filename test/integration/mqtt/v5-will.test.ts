@@ -1,9 +1,9 @@
 /** Tests MQTT 5.0 wills (3.1.2.5, 3.1.3.2): properties, the will delay and the reason codes of DISCONNECT. */
 import { afterEach, beforeEach, describe, it } from "vitest";
-import { until } from "../../support/until.js";
-import { RawClient } from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
-import { connack, connected, connectPacket, publishPacket, subscribe } from "./support/v5.js";
+import { until } from "../../support/until.ts";
+import { RawClient } from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
+import { connack, connected, connectPacket, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
 let watcher: RawClient;

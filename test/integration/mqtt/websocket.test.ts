@@ -3,15 +3,15 @@ import { once } from "node:events";
 import mqtt, { type IDisconnectPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterAll, afterEach, beforeAll, describe, expect, it, test } from "vitest";
 import { WebSocket } from "ws";
-import { autoClose } from "../../support/cleanup.js";
-import { postMessage } from "../../support/http-calls.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { bytes, connectPacket } from "./support/raw-client.js";
-import { startMqtt } from "./support/server.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { bytes, connectPacket } from "./support/raw-client.ts";
+import { startMqtt } from "./support/server.ts";
 
 let node: TestNode;
 beforeAll(async () => {

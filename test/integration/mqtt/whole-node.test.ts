@@ -1,10 +1,10 @@
 /** Tests the MQTT server on a real node, with its log, disk and HTTP server. */
 import mqtt from "mqtt";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
-import * as v5 from "./support/v5.js";
-import { connack, connected, connectPacket, KEPT, publish, subscribe } from "./support/v5.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
+import * as v5 from "./support/v5.ts";
+import { connack, connected, connectPacket, KEPT, publish, subscribe } from "./support/v5.ts";
 
 let node: TestNode;
 beforeEach(async () => {

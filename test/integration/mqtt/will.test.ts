@@ -1,8 +1,8 @@
 /** Tests that a will is published whenever a connection ends without DISCONNECT (MQTT 3.1.1, 3.1.2.5). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
 import {
   connectWithWill,
   packet,
@@ -10,8 +10,8 @@ import {
   RawClient,
   subscribePacket,
   text,
-} from "./support/raw-client.js";
-import { startMqtt, type TestServer } from "./support/server.js";
+} from "./support/raw-client.ts";
+import { startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 let watcher: RawClient;

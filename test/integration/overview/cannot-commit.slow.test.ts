@@ -1,9 +1,9 @@
 /** Tests that a node whose writes are stuck says so, although heartbeats and reads work. The clock is simulated. */
 import { expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import type { Logged } from "../edges/stage.js";
-import { SteppedCluster } from "../edges/stepped-cluster.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import type { Logged } from "../edges/stage.ts";
+import { SteppedCluster } from "../edges/stepped-cluster.ts";
 
 const LARGE = noise(3_000);
 

@@ -1,15 +1,15 @@
 /** Tests the overview, lag and deletion by prefix on two real nodes. Clients connect to node 2; node 1 is queried. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
-import { publishPacket } from "../../../load/lib/mqtt-packets.js";
-import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
-import { freePort } from "../../../load/lib/support.js";
-import { version } from "../../../src/base/runtime/package.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/support.js";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.ts";
+import { publishPacket } from "../../../load/lib/mqtt-packets.ts";
+import { connectMqtt } from "../../../load/lib/mqtt-socket.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { version } from "../../../src/base/runtime/package.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/support.ts";
 
 let first: TestNode;
 let second: TestNode;

@@ -1,13 +1,13 @@
 /** Tests that every member reports hung disks, slow disks and broken links, on real nodes in this process. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { freePort } from "../../../load/lib/support.js";
-import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/support.js";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/support.ts";
 
 /** The kinds of problem that these tests cause. A busy machine may add others. */
 const KINDS = /^(?:no_leader|member_down|disk_hung|link_broken|quorum_at_risk)$/;

@@ -1,15 +1,15 @@
 /** Tests the overview's figures (rates, history, subscriber lag and rankings) with a manual clock. */
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
-import { History } from "../../../src/services/overview/statistics/history.js";
-import { type ConnectionBacklog, Lags } from "../../../src/services/overview/statistics/lags.js";
-import { Meters, STEP_MS } from "../../../src/services/overview/statistics/meters.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { Ranking } from "../../../src/protocols/http/routes/ranking.ts";
+import { History } from "../../../src/services/overview/statistics/history.ts";
+import { type ConnectionBacklog, Lags } from "../../../src/services/overview/statistics/lags.ts";
+import { Meters, STEP_MS } from "../../../src/services/overview/statistics/meters.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const metrics = createMetrics();
 const NO_BYTES = new Uint8Array(0);

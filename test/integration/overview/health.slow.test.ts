@@ -2,16 +2,16 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { Overview } from "../../../src/services/overview/overview.js";
-import { Lags } from "../../../src/services/overview/statistics/lags.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { run } from "../cli/support.js";
-import { clientAt, edgeOf, started, threeMembers } from "../edges/stage.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { Overview } from "../../../src/services/overview/overview.ts";
+import { Lags } from "../../../src/services/overview/statistics/lags.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/support.ts";
+import { clientAt, edgeOf, started, threeMembers } from "../edges/stage.ts";
 
 const soon = (check: () => Promise<unknown>) => eventually(check, 200);
 

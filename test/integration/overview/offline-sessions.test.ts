@@ -1,15 +1,15 @@
 /** Tests that lists of offline sessions are right, although they skip the sessions without lag. */
 import { expect, it, vi } from "vitest";
-import { ClientEvents } from "../../../src/services/overview/clients/events.js";
-import { ClientFinder } from "../../../src/services/overview/clients/finder.js";
-import { StoredHistory } from "../../../src/services/overview/clients/history.js";
-import { ORDERS } from "../../../src/services/overview/clients/shapes.js";
-import { SharedIds } from "../../../src/services/overview/clients/shared-ids.js";
-import { Lags } from "../../../src/services/overview/statistics/lags.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { ClientEvents } from "../../../src/services/overview/clients/events.ts";
+import { ClientFinder } from "../../../src/services/overview/clients/finder.ts";
+import { StoredHistory } from "../../../src/services/overview/clients/history.ts";
+import { ORDERS } from "../../../src/services/overview/clients/shapes.ts";
+import { SharedIds } from "../../../src/services/overview/clients/shared-ids.ts";
+import { Lags } from "../../../src/services/overview/statistics/lags.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const MESSAGE = { payload: NO_BYTES, properties: NO_BYTES, contentType: "", retain: false, expiresAtMs: 0 };

@@ -1,9 +1,9 @@
 /** Tests the thresholds at which measurements are reported as problems. */
 
 import { expect, it, test } from "vitest";
-import type { NodeReport, OverviewProblem } from "../../../src/services/overview/base/report.js";
-import * as rules from "../../../src/services/overview/health/problems.js";
-import { removalProblems } from "../../../src/services/retention/problems.js";
+import type { NodeReport, OverviewProblem } from "../../../src/services/overview/base/report.ts";
+import * as rules from "../../../src/services/overview/health/problems.ts";
+import { removalProblems } from "../../../src/services/retention/problems.ts";
 
 const told = (problems: Iterable<OverviewProblem>): string =>
   [...problems].map(({ severity, kind, node }) => `${severity} ${kind} ${node}`).join();

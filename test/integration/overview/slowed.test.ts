@@ -1,7 +1,7 @@
 /** Tests on a real node that the overview and the metrics name the clients that wait for their turns. */
 import { expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { clientAt, started } from "../edges/stage.js";
+import { eventually } from "../../support/eventually.ts";
+import { clientAt, started } from "../edges/stage.ts";
 
 it("a busy client is named as slowed, and a light one is not", async () => {
   const node = await started();

@@ -1,12 +1,12 @@
 /** Tests what a back end without `$SYS/#` learns from a trace of its own devices. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada } from "../cli/in-process.js";
-import { Api } from "../consumers/api.js";
-import { asLocalAdministrator } from "../edges/stage.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Api } from "../consumers/api.ts";
+import { asLocalAdministrator } from "../edges/stage.ts";
 
 const password = "a long password";
 let node: TestNode;

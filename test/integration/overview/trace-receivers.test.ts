@@ -2,16 +2,16 @@
 import { createServer } from "node:http";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { PlayedBroker, serve } from "../bridge/brokers.js";
-import { connectBridge } from "../bridge/support.js";
-import { jangada } from "../cli/in-process.js";
-import { Api } from "../consumers/api.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { PlayedBroker, serve } from "../bridge/brokers.ts";
+import { connectBridge } from "../bridge/support.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Api } from "../consumers/api.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,13 +1,13 @@
 /** Tests `GET /trace` and `jangada trace` on one node: every kind of reader, paging, errors and permissions. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { jangada, run } from "../cli/in-process.js";
-import { Api, receiptsOf } from "../consumers/api.js";
-import { asLocalAdministrator, streamAt } from "../edges/stage.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { jangada, run } from "../cli/in-process.ts";
+import { Api, receiptsOf } from "../consumers/api.ts";
+import { asLocalAdministrator, streamAt } from "../edges/stage.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,14 +1,14 @@
 /** Traces lost and delivered messages on three members and an edge. The devices use node 2, and others are asked. */
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it } from "vitest";
-import type * as Wire from "../../../clients/js/src/wire.js";
-import { freePort } from "../../../load/lib/support.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { clientAt, edgeOf, started } from "../edges/stage.js";
-import { read, seriesAt } from "../edges/watching.js";
+import type * as Wire from "../../../clients/js/src/wire.ts";
+import { freePort } from "../../../load/lib/support.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { clientAt, edgeOf, started } from "../edges/stage.ts";
+import { read, seriesAt } from "../edges/watching.ts";
 
 const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 3_600 } };
 

@@ -1,10 +1,10 @@
 /** Tests that the overview and `doctor` print the commands that the rules of cluster version 12 need. */
 import { expect, it } from "vitest";
-import { bearer, openShop, signed } from "../access/revocation-stage.js";
-import { Api, payloadsOf } from "../consumers/api.js";
-import { Site } from "../consumers/stage.js";
-import { edgeOf, secretFile } from "../edges/stage.js";
-import { as } from "../http/access/closed-host.js";
+import { bearer, openShop, signed } from "../access/revocation-stage.ts";
+import { Api, payloadsOf } from "../consumers/api.ts";
+import { Site } from "../consumers/stage.ts";
+import { edgeOf, secretFile } from "../edges/stage.ts";
+import { as } from "../http/access/closed-host.ts";
 
 const REPLY = "POST /topic/messages?topic=$reply/n1";
 

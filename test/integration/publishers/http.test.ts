@@ -1,13 +1,13 @@
 /** Tests the `publisher` permission, and the HTTP requests and commands that ask for publishers. */
 import { expect, test } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { jangada } from "../cli/in-process.js";
-import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.js";
-import { PROGRAM } from "../cli/support.js";
-import { authorizationOf, type Login, ROOT, ROOT_PASSWORD, Stage, tokenLogin } from "./stage.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { jangada } from "../cli/in-process.ts";
+import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.ts";
+import { PROGRAM } from "../cli/support.ts";
+import { authorizationOf, type Login, ROOT, ROOT_PASSWORD, Stage, tokenLogin } from "./stage.ts";
 
 function streamOf(stage: Stage, login: Login, path: string): Promise<StreamClient> {
   return autoClose(StreamClient.open(stage.node.url + path, authorizationOf(login)));

@@ -1,8 +1,8 @@
 /** Crosses every way to publish (writers.ts) with every way to read (readers.ts), on one real node. */
 import { expect, test } from "vitest";
-import { READERS, type Seen } from "./readers.js";
-import { Stage, tokenLogin } from "./stage.js";
-import { FILTERS, publishAll, WRITERS } from "./writers.js";
+import { READERS, type Seen } from "./readers.ts";
+import { Stage, tokenLogin } from "./stage.ts";
+import { FILTERS, publishAll, WRITERS } from "./writers.ts";
 
 const READ = [...FILTERS, "$dead/#"];
 

@@ -1,11 +1,11 @@
 /** Tests how an MQTT 5 subscriber asks for publishers, and that it never gets an imitation. */
 import type { Socket } from "node:net";
 import { expect, test } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
-import { ASKING, FORGED, PERSISTENT, ROOT, receives, Stage, tokenLogin } from "./stage.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { ASKING, FORGED, PERSISTENT, ROOT, receives, Stage, tokenLogin } from "./stage.ts";
 
 const BY_ROOT = '{"user":"root"}';
 

@@ -3,10 +3,10 @@ import { createServer } from "node:http";
 import { Jangada } from "jangada";
 import { type StreamOptions, sendStream } from "jangada/streams";
 import { expect, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { listening, receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { listening, receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 import {
   ASKING,
   authorizationOf,
@@ -17,8 +17,8 @@ import {
   ROOT,
   type Stage,
   type Subscriber,
-} from "./stage.js";
-import { FILTERS, TOPICS } from "./writers.js";
+} from "./stage.ts";
+import { FILTERS, TOPICS } from "./writers.ts";
 
 interface Attempt {
   readonly stage: Stage;

@@ -3,14 +3,14 @@ import { writeFileSync } from "node:fs";
 import { connect, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import type { ISubackPacket } from "mqtt-packet";
 import { expect, onTestFinished } from "vitest";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { readGolden } from "../../unit/golden/read-golden.js";
-import { RSA } from "../../unit/security/provider.js";
-import { jangada } from "../cli/in-process.js";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { readGolden } from "../../unit/golden/read-golden.ts";
+import { RSA } from "../../unit/security/provider.ts";
+import { jangada } from "../cli/in-process.ts";
 
 /** What a client writes into the fields that it controls, to pass for another user. */
 export const FORGED = '{"user":"mallory"}';

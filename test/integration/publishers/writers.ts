@@ -1,10 +1,10 @@
 /** Every way to publish a message. Each one retains its message, and tries to forge the publisher if it can. */
 import { expect } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
-import { FORGED, IMITATION, type Login, ROOT, type Stage, tokenLogin } from "./stage.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { FORGED, IMITATION, type Login, ROOT, type Stage, tokenLogin } from "./stage.ts";
 
 interface Writer {
   /** The publisher that readers must see. */

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { gunzipSync } from "node:zlib";
 import { expect, it, onTestFinished } from "vitest";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
-import { readText } from "../../tidy/source.js";
-import { emptyFolder, script } from "./support.js";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
+import { readText } from "../../tidy/source.ts";
+import { emptyFolder, script } from "./support.ts";
 
 const NODE_RELEASES = [
   { version: "v26.1.0", security: true },

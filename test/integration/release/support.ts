@@ -3,8 +3,8 @@ import { execFile, execFileSync } from "node:child_process";
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 
 const PATHS = ["build", "packaging", "docs/recipes", "*.md", "package*.json", "clients/js/package.json"];
 

@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { RELEASES } from "../../../load/lib/releases.js";
-import { readText } from "../../tidy/source.js";
-import { git, script, smallCheckout } from "./support.js";
+import { RELEASES } from "../../../load/lib/releases.ts";
+import { readText } from "../../tidy/source.ts";
+import { git, script, smallCheckout } from "./support.ts";
 
 const { version } = JSON.parse(readText("package.json"));
 const NAMES = {

@@ -1,8 +1,8 @@
 /** Tests the permissions of callers and responders on a node with users. */
 import { expect, it } from "vitest";
-import { basic } from "../../../load/lib/accounts.js";
-import { asLocalAdministrator, post, started } from "../edges/stage.js";
-import { call, deviceAt, manage, replyTopicIn, said } from "./stage.js";
+import { basic } from "../../../load/lib/accounts.ts";
+import { asLocalAdministrator, post, started } from "../edges/stage.ts";
+import { call, deviceAt, manage, replyTopicIn, said } from "./stage.ts";
 
 const password = "a long enough password";
 const CALLER = { headers: { authorization: basic({ name: "app", password }) } };

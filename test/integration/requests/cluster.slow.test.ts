@@ -3,13 +3,13 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { edgeOf, threeMembers } from "../edges/stage.js";
-import { read } from "../edges/watching.js";
-import { root } from "../tls/certificates.js";
-import { placeOf, startTlsNode } from "../tls/support.js";
-import { startWithWorkers } from "../workers/real-node.js";
-import { call, deviceAt, said, waitingAt } from "./stage.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { edgeOf, threeMembers } from "../edges/stage.ts";
+import { read } from "../edges/watching.ts";
+import { root } from "../tls/certificates.ts";
+import { placeOf, startTlsNode } from "../tls/support.ts";
+import { startWithWorkers } from "../workers/real-node.ts";
+import { call, deviceAt, said, waitingAt } from "./stage.ts";
 
 const BODIES = Array.from({ length: 40 }, (_, nth) => `request ${nth}`);
 

@@ -1,8 +1,8 @@
 /** Tests that a responder's error message reaches the caller, even if that message or another property is very long. */
 import { expect, it } from "vitest";
-import { Jangada } from "../../../clients/js/src/index.js";
-import { started } from "../edges/stage.js";
-import { deviceAt } from "./stage.js";
+import { Jangada } from "../../../clients/js/src/index.ts";
+import { started } from "../edges/stage.ts";
+import { deviceAt } from "./stage.ts";
 
 const TRACE = "    at pump (file:///app/pump.js:1:1) é ".repeat(91);
 

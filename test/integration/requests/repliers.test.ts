@@ -1,10 +1,10 @@
 /** Tests that a client that may write nothing can reply only to a request that it holds as a job. */
 import { expect, it } from "vitest";
-import type { Api } from "../consumers/api.js";
-import { Site } from "../consumers/stage.js";
-import { clientAt, edgeOf, secretFile } from "../edges/stage.js";
-import { as, ask, PASSWORD } from "../http/access/closed-host.js";
-import { call, deviceAt, replyTopicIn, said } from "./stage.js";
+import type { Api } from "../consumers/api.ts";
+import { Site } from "../consumers/stage.ts";
+import { clientAt, edgeOf, secretFile } from "../edges/stage.ts";
+import { as, ask, PASSWORD } from "../http/access/closed-host.ts";
+import { call, deviceAt, replyTopicIn, said } from "./stage.ts";
 
 const WAYS = ["HTTP", "a transaction", "MQTT 5", "MQTT 3.1.1"] as const;
 type Place = Site["node"];

@@ -1,8 +1,8 @@
 /** Tests request-reply on one node, with real MQTT and HTTP responders. */
 import { describe, expect, it } from "vitest";
-import { until } from "../../support/until.js";
-import { clientAt, post, started, subscribed } from "../edges/stage.js";
-import { call, deviceAt, manage, replyTopicIn, said, waitingAt } from "./stage.js";
+import { until } from "../../support/until.ts";
+import { clientAt, post, started, subscribed } from "../edges/stage.ts";
+import { call, deviceAt, manage, replyTopicIn, said, waitingAt } from "./stage.ts";
 
 const KEYED = { headers: { "idempotency-key": "once" } };
 const KEPT = { clientId: "dev-7", clean: false, properties: { sessionExpiryInterval: 600 } };

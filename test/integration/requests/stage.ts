@@ -1,9 +1,9 @@
 /** Helpers that send requests and reply to them, for the request-reply tests. */
 import type { IClientOptions, IClientPublishOptions, IPublishPacket } from "mqtt";
 import { expect } from "vitest";
-import { until } from "../../support/until.js";
-import { seriesAt } from "../edges/watching.js";
-import { mqttAt } from "../tls/support.js";
+import { until } from "../../support/until.ts";
+import { seriesAt } from "../edges/watching.ts";
+import { mqttAt } from "../tls/support.ts";
 
 type Place = { readonly url: string };
 

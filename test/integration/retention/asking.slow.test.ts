@@ -1,10 +1,10 @@
 /** Tests that the CLI asks for confirmation, or refuses, when a retention change would remove messages. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
-import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.js";
-import { PROGRAM, run } from "../cli/support.js";
-import { payloadsOf, publishTo, putRule, ruleRows } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.ts";
+import { PROGRAM, run } from "../cli/support.ts";
+import { payloadsOf, publishTo, putRule, ruleRows } from "./support.ts";
 
 async function nodeWithTen(): Promise<string> {
   const node = await autoClose(startTestNode());

@@ -3,15 +3,15 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { WORKER_FLAGS, waitForWorkers } from "../../../load/campaigns/harness/edges.js";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { urlOf } from "../../support/http-calls.js";
-import { said } from "../backup/support.js";
-import { mqttAt } from "../tls/support.js";
-import { payloadsOf, publishTo, putRule, ruleRows } from "./support.js";
+import { WORKER_FLAGS, waitForWorkers } from "../../../load/campaigns/harness/edges.ts";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { urlOf } from "../../support/http-calls.ts";
+import { said } from "../backup/support.ts";
+import { mqttAt } from "../tls/support.ts";
+import { payloadsOf, publishTo, putRule, ruleRows } from "./support.ts";
 
 const MIB = 2 ** 20;
 const SMALL = [

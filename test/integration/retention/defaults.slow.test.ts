@@ -1,16 +1,16 @@
 /** Tests what a node keeps under its default retention settings. */
 import { statfs } from "node:fs/promises";
 import { expect, it, onTestFinished } from "vitest";
-import { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { noise } from "../../../load/lib/noise.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { WallClocks } from "../../../load/lib/wall-clocks.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { Api } from "../consumers/api.js";
-import { overviewAt, payloadsOf, putRule } from "./support.js";
+import { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { noise } from "../../../load/lib/noise.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { WallClocks } from "../../../load/lib/wall-clocks.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { Api } from "../consumers/api.ts";
+import { overviewAt, payloadsOf, putRule } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 const GIB = 2 ** 30;

@@ -2,11 +2,11 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { askOnce } from "../../../load/lib/http-client.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { WallClocks } from "../../../load/lib/wall-clocks.js";
+import { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { askOnce } from "../../../load/lib/http-client.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { WallClocks } from "../../../load/lib/wall-clocks.ts";
 
 const preload = (marker: string): string => `
   import fs from "node:fs";

@@ -2,13 +2,13 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { MessageReader } from "../../../src/replica/reading/message-reader.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import { autoClose } from "../../support/cleanup.js";
-import { publishMessage, sendJson } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { payloadsOf } from "./support.js";
+import { MessageReader } from "../../../src/replica/reading/message-reader.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { publishMessage, sendJson } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { payloadsOf } from "./support.ts";
 
 const SECRET = "987654321";
 const READS = [

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inflateRawSync } from "node:zlib";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
+import { freePort } from "../../../load/lib/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
 
 const SECRET = "iban-of-ann";
 const SIZES = { logSegmentBytes: 64 * 1024, messageSegmentBytes: 64 * 1024, snapshotLogBytes: 128 * 1024 };

@@ -2,10 +2,10 @@
 import { createCipheriv } from "node:crypto";
 import mqtt, { type MqttClient } from "mqtt";
 import { afterEach, expect, it, vi } from "vitest";
-import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { examineNode } from "../../../src/cli/doctor/node-examination.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.ts";
+import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 
 /** Seeded bytes that do not compress. */
 const PICTURE = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16)).update(

@@ -1,12 +1,12 @@
 /** Tests a job queue whose workers are down until its backlog has reached the limit. */
 import { once } from "node:events";
 import { expect, it } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { eventually } from "../../support/eventually.js";
-import { run } from "../cli/in-process.js";
-import { Api, payloadsOf } from "../consumers/api.js";
-import { clientAt, edgeOf, started } from "../edges/stage.js";
-import { overviewAt, publishTo, putRule } from "./support.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { eventually } from "../../support/eventually.ts";
+import { run } from "../cli/in-process.ts";
+import { Api, payloadsOf } from "../consumers/api.ts";
+import { clientAt, edgeOf, started } from "../edges/stage.ts";
+import { overviewAt, publishTo, putRule } from "./support.ts";
 
 const SMALL = { messageSegmentBytes: 200_000, retentionBytes: 500_000, sessionBacklogBytes: 500_000 };
 

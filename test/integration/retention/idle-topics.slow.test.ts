@@ -1,13 +1,13 @@
 /** Tests that a cluster of real processes evicts idle topics for publishers on followers and workers, also after a leader change. */
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { eventually } from "../../support/eventually.js";
-import { publishMessage, urlOf } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { payloadsOf, putRule } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { eventually } from "../../support/eventually.ts";
+import { publishMessage, urlOf } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { payloadsOf, putRule } from "./support.ts";
 
 const CLIENTS = 4;
 const WINDOW = 500;

@@ -1,12 +1,12 @@
 /** Tests on real nodes that topics which are used once never fill `--max-topics`, and that their eviction is reported. */
 import { describe, expect, it } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { autoClose } from "../../support/cleanup.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { overviewAt, payloadsOf, putRule } from "./support.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { overviewAt, payloadsOf, putRule } from "./support.ts";
 
 const LIMIT = { topicsMax: 100 };
 

@@ -5,12 +5,12 @@
 import { type EventEmitter, once } from "node:events";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { hasMemoryGroups, MemoryGroups } from "../../../load/campaigns/harness/memory-groups.js";
-import { metricOf } from "../../../load/lib/http-client.js";
-import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { basicAuth, sendJson, urlOf } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
+import { hasMemoryGroups, MemoryGroups } from "../../../load/campaigns/harness/memory-groups.ts";
+import { metricOf } from "../../../load/lib/http-client.ts";
+import { type Server, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { basicAuth, sendJson, urlOf } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
 
 const TOPICS = 1_000_000;
 const WINDOW = 5_000;

@@ -2,14 +2,14 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { outcomeOf, run, saying, start } from "../cli/support.js";
-import { overviewAt, payloadsOf, publishTo } from "./support.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { outcomeOf, run, saying, start } from "../cli/support.ts";
+import { overviewAt, payloadsOf, publishTo } from "./support.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_AGO = [9, 6, 3, 0];

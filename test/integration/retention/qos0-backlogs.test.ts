@@ -1,10 +1,10 @@
 /** Tests that QoS 0 messages neither count towards an offline session's backlog nor are reported to it as lost. */
 import mqtt, { type MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { noise } from "../../../load/lib/noise.js";
-import { eventually } from "../../support/eventually.js";
-import type { TestNode } from "../../support/test-node.js";
-import { clientAt, edgeOf, started } from "../edges/stage.js";
+import { noise } from "../../../load/lib/noise.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { clientAt, edgeOf, started } from "../edges/stage.ts";
 
 const SMALL = { messageSegmentBytes: 200_000, retentionBytes: 300_000, sessionBacklogBytes: 300_000 };
 

@@ -1,11 +1,11 @@
 /** Tests what publishers and operators see when a retention rule reaches its limit and refuses new messages (whenFull=refuse). */
 import { once } from "node:events";
 import { expect, it } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { connectBridge } from "../bridge/support.js";
-import { Api } from "../consumers/api.js";
-import { clientAt, edgeOf, started } from "../edges/stage.js";
-import { overviewAt, payloadsOf, publishTo, putRule } from "./support.js";
+import { eventually } from "../../support/eventually.ts";
+import { connectBridge } from "../bridge/support.ts";
+import { Api } from "../consumers/api.ts";
+import { clientAt, edgeOf, started } from "../edges/stage.ts";
+import { overviewAt, payloadsOf, publishTo, putRule } from "./support.ts";
 
 async function fullNode() {
   const node = await started();

@@ -3,15 +3,15 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { jsonOf } from "../../support/answers.js";
-import { autoClose } from "../../support/cleanup.js";
-import { basicAuth, publishMessage, sendJson } from "../../support/http-calls.js";
-import { startTestNode } from "../../support/test-node.js";
-import { run } from "../cli/in-process.js";
-import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { payloadsOf, putRule, ruleRows } from "./support.js";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { jsonOf } from "../../support/answers.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { basicAuth, publishMessage, sendJson } from "../../support/http-calls.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { run } from "../cli/in-process.ts";
+import { emptyFolder } from "../cli/pseudo-terminal.ts";
+import { payloadsOf, putRule, ruleRows } from "./support.ts";
 
 async function start(config: Partial<ServeConfig> = {}) {
   const node = await autoClose(startTestNode(config));

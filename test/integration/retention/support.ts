@@ -1,7 +1,7 @@
 /** Helpers that set retention rules, publish and read history over HTTP. */
 import { expect } from "vitest";
-import type { OverviewReport, RuleRow } from "../../../src/services/overview/base/report.js";
-import { eventually } from "../../support/eventually.js";
+import type { OverviewReport, RuleRow } from "../../../src/services/overview/base/report.ts";
+import { eventually } from "../../support/eventually.ts";
 
 /** Sets a rule. It retries, because a new cluster refuses rules until it has adopted the cluster version that has them. */
 export async function putRule(url: string, filter: string, limits: object): Promise<void> {

@@ -1,12 +1,12 @@
 /** Tests that a change of the schemas holds at a node that has not applied it yet. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import { proxyTo } from "../../support/endpoints.js";
-import { until } from "../../support/until.js";
-import { Api } from "../consumers/api.js";
-import { clientAt, edgeOf, type Logged, started, threeMembers } from "../edges/stage.js";
-import { INVALID, lettersOf, schemaOf, setSchema, storedIn } from "./support.js";
+import { TcpTransport } from "../../../cluster/transport/tcp-transport.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import { proxyTo } from "../../support/endpoints.ts";
+import { until } from "../../support/until.ts";
+import { Api } from "../consumers/api.ts";
+import { clientAt, edgeOf, type Logged, started, threeMembers } from "../edges/stage.ts";
+import { INVALID, lettersOf, schemaOf, setSchema, storedIn } from "./support.ts";
 
 interface Lagging {
   readonly admin: Api;

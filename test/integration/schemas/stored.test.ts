@@ -1,11 +1,11 @@
 /** Tests that schemas outlast their process, and what a new schema means for the messages that are already stored. */
 import { expect, it } from "vitest";
-import { testDirectory } from "../../support/cleanup.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { nodeIn, said } from "../backup/support.js";
-import { Api } from "../consumers/api.js";
-import { edgeOf, started } from "../edges/stage.js";
-import { FAULT, INVALID, SCHEMA, schemaOf, setSchema, storedIn, VALID } from "./support.js";
+import { testDirectory } from "../../support/cleanup.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { nodeIn, said } from "../backup/support.ts";
+import { Api } from "../consumers/api.ts";
+import { edgeOf, started } from "../edges/stage.ts";
+import { FAULT, INVALID, SCHEMA, schemaOf, setSchema, storedIn, VALID } from "./support.ts";
 
 const refuses = async ({ url }: { url: string }) =>
   expect((await new Api(url).ask("POST /topic/messages?topic=t", INVALID)).outcome).toBe("invalid_payload");

@@ -1,7 +1,7 @@
 /** Reads what the schemas of a cluster have let in, and what they have turned away. */
 import { expect } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import type { Api } from "../consumers/api.js";
+import { eventually } from "../../support/eventually.ts";
+import type { Api } from "../consumers/api.ts";
 
 export const SCHEMA = { type: "object", properties: { lat: { type: "number" } }, required: ["lat"] };
 export const VALID = '{"lat":1}';

@@ -1,15 +1,15 @@
 /** Tries an invalid and a valid payload on every way in, at a member and at an edge. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
-import { subscribed } from "../edges/stage.js";
-import { connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.js";
-import { FAULT, INVALID, lettersOf, schemaOf, setSchema, storedIn, VALID } from "./support.js";
-import { ACCEPTED, WAYS } from "./ways.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "../consumers/api.ts";
+import { subscribed } from "../edges/stage.ts";
+import { connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.ts";
+import { FAULT, INVALID, lettersOf, schemaOf, setSchema, storedIn, VALID } from "./support.ts";
+import { ACCEPTED, WAYS } from "./ways.ts";
 
 const nodes = {} as Record<"member" | "edge" | "remote", TestNode>;
 let admin: Api;

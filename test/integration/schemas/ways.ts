@@ -1,13 +1,13 @@
 /** Every way to publish to a topic that has a schema. Each one retains its message if it can. */
 import type { IClientOptions, IClientPublishOptions, MqttClient } from "mqtt";
 import { expect } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
-import type { TestNode } from "../../support/test-node.js";
-import { connectBridge } from "../bridge/support.js";
-import { Api } from "../consumers/api.js";
-import { FAULT, VALID } from "./support.js";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
+import type { TestNode } from "../../support/test-node.ts";
+import { connectBridge } from "../bridge/support.ts";
+import { Api } from "../consumers/api.ts";
+import { FAULT, VALID } from "./support.ts";
 
 export interface Place {
   readonly node: TestNode;

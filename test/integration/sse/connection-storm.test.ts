@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startHttpHost } from "../../support/http-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startHttpHost } from "../../support/http-host.ts";
 
 it("streams that end at once are closed over several event loop turns, so that heartbeats continue", async () => {
   const host = await autoClose(startHttpHost());

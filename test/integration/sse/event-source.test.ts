@@ -5,10 +5,10 @@
  */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 
 const clock = new ManualClock();
 let host: HttpHost;

@@ -1,11 +1,11 @@
 /** Tests streams byte for byte on bare sockets: headers, first bytes, chunks, comments and the end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
-import { Guard } from "../../../src/protocols/http/access/guard.js";
-import { callsTo, postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { parsedResponse, RawConnection } from "../../support/raw-http.js";
+import { BufferBudget } from "../../../src/protocols/buffer-budget.ts";
+import { Guard } from "../../../src/protocols/http/access/guard.ts";
+import { callsTo, postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
 
 let host: HttpHost;
 const clock = new ManualClock();

@@ -1,11 +1,11 @@
 /** Tests that a stream that marks its client as online is checked like a publish, and that a replay loses no retained message. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { startTestNode } from "../../support/test-node.js";
-import { Admin } from "../clients/closed-node.js";
-import { as, ask, closedHost, grant, limit } from "../http/access/closed-host.js";
-import { siteAt } from "./live-site.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { startTestNode } from "../../support/test-node.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { as, ask, closedHost, grant, limit } from "../http/access/closed-host.ts";
+import { siteAt } from "./live-site.ts";
 
 async function openHost() {
   const host = await autoClose(startHttpHost());

@@ -5,10 +5,10 @@ import { fetchEventSource } from "@microsoft/fetch-event-source";
 import { createParser } from "eventsource-parser";
 import { SSE } from "sse.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { EventStream } from "../../../src/protocols/http/stream/stream.js";
-import { callsTo } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import type { EventStream } from "../../../src/protocols/http/stream/stream.ts";
+import { callsTo } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 /** The part of XMLHttpRequest that sse.js uses, with a browser's `Accept` header. Node has no XMLHttpRequest. */
 class Xhr extends EventTarget {

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { Http2Probe, TcpProbe } from "../../../src/base/runtime/link-probe.js";
-import { needsLinux } from "../../support/linux.js";
+import { Http2Probe, TcpProbe } from "../../../src/base/runtime/link-probe.ts";
+import { needsLinux } from "../../support/linux.ts";
 
 it("the TCP probe detects bytes that the kernel has accepted but the peer has not read", async (context) => {
   needsLinux(context, "the table of TCP sockets");

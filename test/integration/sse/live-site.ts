@@ -1,7 +1,7 @@
 /** Helpers that publish and open streams at one URL, for the tests of stream options. Streams are closed when their test ends. */
 import { expect } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 
 type Headers = Record<string, string>;
 

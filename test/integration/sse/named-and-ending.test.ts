@@ -1,14 +1,14 @@
 /** Tests named SSE events, and streams that end after a final message, on two real nodes. */
 import { EventSource } from "eventsource";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { expectProblem } from "../../support/answers.js";
-import { eventually } from "../../support/eventually.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { expectProblem } from "../../support/answers.ts";
+import { eventually } from "../../support/eventually.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { NDJSON, placeOf, siteAt, told } from "./live-site.ts";
 
 const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"), "hello");
 const nodes: TestNode[] = [];

@@ -1,7 +1,7 @@
 /** Tests that ending one HTTP/2 stream leaves the connection open, and does not mark the clients of its other streams as offline. */
 import { afterAll, expect, it } from "vitest";
-import { ask2, Exchange, sessionAt } from "../tls/http2-client.js";
-import { startTlsNode } from "../tls/support.js";
+import { ask2, Exchange, sessionAt } from "../tls/http2-client.ts";
+import { startTlsNode } from "../tls/support.ts";
 
 const origin = "https://app.test";
 const { https, close } = await startTlsNode({ corsOrigins: [origin] });

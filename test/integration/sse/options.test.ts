@@ -1,11 +1,11 @@
 /** Tests the options of a stream: history replay, presence (online status), until=end, and invalid values. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { as, closedHost, grant, limit, revoke } from "../http/access/closed-host.js";
-import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
+import { expectProblem } from "../../support/answers.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
+import { as, closedHost, grant, limit, revoke } from "../http/access/closed-host.ts";
+import { NDJSON, placeOf, siteAt, told } from "./live-site.ts";
 
 let host: HttpHost;
 let node: TestNode;

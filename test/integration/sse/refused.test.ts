@@ -5,10 +5,10 @@
  */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { postMessage } from "../../support/http-calls.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { RawConnection } from "../../support/raw-http.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { RawConnection } from "../../support/raw-http.ts";
 
 const NOT_READY = { ready: false, reason: "the node is stopping", canRead: false } as const;
 

@@ -1,16 +1,16 @@
 /** Tests how a node checks over HTTP/1.1 that an online client is alive: it ends the stream every minute, and expects a reconnect. */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Nodes } from "../../../clients/js/src/requests/nodes.js";
-import { follow } from "../../../clients/js/src/streams/follow.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { startHttpHost } from "../../support/http-host.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { until } from "../../support/until.js";
-import { publish } from "../../unit/state-machine/fleet-commands.js";
+import { Nodes } from "../../../clients/js/src/requests/nodes.ts";
+import { follow } from "../../../clients/js/src/streams/follow.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { startHttpHost } from "../../support/http-host.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { until } from "../../support/until.ts";
+import { publish } from "../../unit/state-machine/fleet-commands.ts";
 
 const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 

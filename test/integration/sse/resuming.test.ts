@@ -1,10 +1,10 @@
 /** Tests where a stream starts and what it replays: cursors, retained messages, gaps, formats and filters. */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { expectProblem } from "../../support/answers.js";
-import { publishMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
-import { StreamClient } from "../../support/stream-client.js";
+import { expectProblem } from "../../support/answers.ts";
+import { publishMessage } from "../../support/http-calls.ts";
+import { type HttpHost, startHttpHost } from "../../support/http-host.ts";
+import { StreamClient } from "../../support/stream-client.ts";
 
 let host: HttpHost;
 const open: StreamClient[] = [];

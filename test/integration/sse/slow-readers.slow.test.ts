@@ -1,12 +1,12 @@
 /** Tests readers that do not read: their buffer is bounded, other readers are not delayed, and they get everything when they resume. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.js";
-import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
-import { postMessage } from "../../support/http-calls.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
-import { RawConnection } from "../../support/raw-http.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { publishOf } from "../../unit/commands/arbitrary-command.js";
+import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.ts";
+import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.ts";
+import { RawConnection } from "../../support/raw-http.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { publishOf } from "../../unit/commands/arbitrary-command.ts";
 
 /** A broker that exposes the server's subscriber objects (sinks), so that a test can inspect them. */
 class WatchedBroker extends HttpTestBroker {

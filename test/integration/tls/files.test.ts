@@ -3,18 +3,18 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.ts";
 import {
   authoritiesOf,
   pairOf,
   readCertificatePair,
   type TlsFile,
-} from "../../../src/services/security/certificate-files.js";
-import { loadCertificate } from "../../../src/services/security/served-certificate.js";
-import { eventually } from "../../support/eventually.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { certify, DAY_MS, middle, type Pair, root, server } from "./certificates.js";
-import { type Line, loggerInto } from "./support.js";
+} from "../../../src/services/security/certificate-files.ts";
+import { loadCertificate } from "../../../src/services/security/served-certificate.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { certify, DAY_MS, middle, type Pair, root, server } from "./certificates.ts";
+import { type Line, loggerInto } from "./support.ts";
 
 const file = (content: string | Buffer): TlsFile => ({ place: "file", bytes: Buffer.from(content) });
 const { cert, key } = server;

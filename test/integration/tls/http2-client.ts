@@ -9,8 +9,8 @@ import {
   type SecureClientSessionOptions,
 } from "node:http2";
 import { onTestFinished } from "vitest";
-import { until } from "../../support/until.js";
-import { root } from "./certificates.js";
+import { until } from "../../support/until.ts";
+import { root } from "./certificates.ts";
 
 export async function sessionAt(
   address: string,

@@ -2,11 +2,11 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterAll, expect, test } from "vitest";
-import { basicAuth } from "../../support/http-calls.js";
-import { Admin } from "../clients/closed-node.js";
-import { certify, root } from "./certificates.js";
-import { ask2, Exchange, follow2, sessionAt } from "./http2-client.js";
-import { placeOf, startTlsNode } from "./support.js";
+import { basicAuth } from "../../support/http-calls.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { certify, root } from "./certificates.ts";
+import { ask2, Exchange, follow2, sessionAt } from "./http2-client.ts";
+import { placeOf, startTlsNode } from "./support.ts";
 
 const { node, https, close } = await startTlsNode({ proxyProtocolFrom: ["127.0.0.0/8"] });
 afterAll(close);

@@ -8,11 +8,11 @@ import { json, text } from "node:stream/consumers";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { generate } from "mqtt-packet";
 import { afterAll, expect, test } from "vitest";
-import { eventually } from "../../support/eventually.js";
-import { jangada } from "../cli/in-process.js";
-import { Admin } from "../clients/closed-node.js";
-import { certify, middle, root } from "./certificates.js";
-import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { eventually } from "../../support/eventually.ts";
+import { jangada } from "../cli/in-process.ts";
+import { Admin } from "../clients/closed-node.ts";
+import { certify, middle, root } from "./certificates.ts";
+import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.ts";
 
 const { node, mqtts, https, lines, folder, close } = await startTlsNode({
   corsOrigins: ["*"],

@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { saying, start } from "../cli/support.js";
-import { certify, root, server } from "./certificates.js";
-import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { saying, start } from "../cli/support.ts";
+import { certify, root, server } from "./certificates.ts";
+import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.ts";
 
 const { node, mqtts, https, lines, folder, close } = await startTlsNode({
   peerPort: 0,

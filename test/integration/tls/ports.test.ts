@@ -6,23 +6,23 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { inNetworks } from "../../../src/config/networks.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { inNetworks } from "../../../src/config/networks.ts";
 import {
   ConnectionRateLimiter,
   createConnectionRateLimiters,
-} from "../../../src/protocols/listen/admission.js";
-import { Ports } from "../../../src/protocols/listen/ports.js";
-import { readProxyHeader } from "../../../src/protocols/listen/proxy-header.js";
-import { HandshakeQueue, TlsService } from "../../../src/protocols/listen/tls-service.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { pairOf } from "../../../src/services/security/certificate-files.js";
-import { ClientChains } from "../../../src/services/security/client-chains.js";
-import { eventually } from "../../support/eventually.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { middle, root, server } from "./certificates.js";
-import { type Line, loggerInto } from "./support.js";
+} from "../../../src/protocols/listen/admission.ts";
+import { Ports } from "../../../src/protocols/listen/ports.ts";
+import { readProxyHeader } from "../../../src/protocols/listen/proxy-header.ts";
+import { HandshakeQueue, TlsService } from "../../../src/protocols/listen/tls-service.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { pairOf } from "../../../src/services/security/certificate-files.ts";
+import { ClientChains } from "../../../src/services/security/client-chains.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { middle, root, server } from "./certificates.ts";
+import { type Line, loggerInto } from "./support.ts";
 
 const v2 = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(" ", "")}`, "hex");
 const IPV6 = "20010db8000000000000000000000007";

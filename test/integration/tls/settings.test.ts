@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
+import { loadConfig } from "../../../src/config/config.ts";
 
 test.each([
   ["--tls-key=k", "--tls-key: needs --tls-cert"],

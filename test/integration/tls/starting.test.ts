@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { HttpListener } from "../../../src/protocols/http/server/listener.js";
-import { json, node } from "../cli/support.js";
-import { ask2, sessionAt } from "./http2-client.js";
-import { askJson, startTlsNode } from "./support.js";
+import { HttpListener } from "../../../src/protocols/http/server/listener.ts";
+import { json, node } from "../cli/support.ts";
+import { ask2, sessionAt } from "./http2-client.ts";
+import { askJson, startTlsNode } from "./support.ts";
 
 test("HTTPS answers health checks while the node waits to join", async () => {
   const open = vi.spyOn(HttpListener.prototype, "open");

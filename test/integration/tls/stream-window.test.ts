@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { StreamWindow } from "../../../src/protocols/mqtt/delivery/stream-window.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { StreamWindow } from "../../../src/protocols/mqtt/delivery/stream-window.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 test("over TLS, a stream may have more bytes in flight when they drain quickly, and fewer on a slow link", () => {
   const { backlogBytesStart: start, subscriberBufferBytesMax: most, lineWaitMs } = limits;

@@ -7,11 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import type { IClientOptions, MqttClient } from "mqtt";
-import { createLogger, type Logger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { type RunningNode, startNode } from "../../../src/node/node.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { middle, root, server } from "./certificates.js";
+import { createLogger, type Logger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { type RunningNode, startNode } from "../../../src/node/node.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { middle, root, server } from "./certificates.ts";
 
 export type Line = Record<string, unknown>;
 

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from "vitest";
-import { Administrator } from "../../../load/lib/accounts.js";
-import { askOnce, HttpConnection } from "../../../load/lib/http-client.js";
-import type { Address } from "../../../load/lib/server.js";
-import { autoClose } from "../../support/cleanup.js";
-import { startTestNode } from "../../support/test-node.js";
+import { Administrator } from "../../../load/lib/accounts.ts";
+import { askOnce, HttpConnection } from "../../../load/lib/http-client.ts";
+import type { Address } from "../../../load/lib/server.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 it("one user's small patches succeed while another sends 400 concurrent patches to a large document", async () => {
   const node = await autoClose(startTestNode());

@@ -1,11 +1,11 @@
 /** Tests message versions, conditional writes, patches and transactions over HTTP, on a real node. */
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
-import { autoClose } from "../../support/cleanup.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
+import { replyTopicOf } from "../../../src/services/requests/reply-topic.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "../consumers/api.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,10 +1,10 @@
 /** Tests using a retained message with an expiry as a lock. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
-import { ask, type Headers } from "../http/access/closed-host.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "../consumers/api.ts";
+import { ask, type Headers } from "../http/access/closed-host.ts";
 
 let node: TestNode;
 let api: Api;

@@ -1,10 +1,10 @@
 /** Tests conditional publishes and versions with MQTT.js, and the permissions that conditions need in MQTT and HTTP. */
 import type { IClientOptions, IClientPublishOptions } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { Api } from "../consumers/api.js";
-import { as, PASSWORD } from "../http/access/closed-host.js";
-import { mqttAt } from "../tls/support.js";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { Api } from "../consumers/api.ts";
+import { as, PASSWORD } from "../http/access/closed-host.ts";
+import { mqttAt } from "../tls/support.ts";
 
 let node: TestNode;
 let root: Api;

@@ -1,10 +1,10 @@
 /** Tests a webhook's custom headers and rate limit settings. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { until } from "../../support/until.js";
-import { ask } from "../http/access/closed-host.js";
-import { startTlsNode } from "../tls/support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { until } from "../../support/until.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { startTlsNode } from "../tls/support.ts";
 
 const PATH = "/consumers/crm";
 const headers = { Authorization: "Bearer sesame", "X-Team": " blue " };

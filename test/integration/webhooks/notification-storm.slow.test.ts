@@ -1,11 +1,11 @@
 /** Tests that notifications for many simultaneous alarms are all sent, even if the cluster's leader is killed. */
 import { expect, it } from "vitest";
-import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTestbed } from "../../../load/lib/testbed.js";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
-import { notificationService } from "../../support/notification-services.js";
-import { urlOf } from "../access/matrix-stage.js";
-import { Api } from "../consumers/api.js";
+import { Cluster } from "../../../load/lib/cluster.ts";
+import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
+import { autoClose, testDirectory } from "../../support/cleanup.ts";
+import { notificationService } from "../../support/notification-services.ts";
+import { urlOf } from "../access/matrix-stage.ts";
+import { Api } from "../consumers/api.ts";
 
 it("alarms that wait for their notification are still sent after the leader is killed", {
   timeout: 120_000,

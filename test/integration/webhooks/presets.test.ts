@@ -1,13 +1,13 @@
 /** Tests webhook presets (the formats of notification services such as Telegram) and test messages, with mock services. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.js";
-import type { ServeConfig } from "../../../src/config/config.js";
-import { autoClose } from "../../support/cleanup.js";
-import { isSigned, receiver } from "../../support/endpoints.js";
-import { notificationService, OLD_GROUP } from "../../support/notification-services.js";
-import { run } from "../cli/in-process.js";
-import { Api } from "../consumers/api.js";
-import { startTlsNode } from "../tls/support.js";
+import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
+import { autoClose } from "../../support/cleanup.ts";
+import { isSigned, receiver } from "../../support/endpoints.ts";
+import { notificationService, OLD_GROUP } from "../../support/notification-services.ts";
+import { run } from "../cli/in-process.ts";
+import { Api } from "../consumers/api.ts";
+import { startTlsNode } from "../tls/support.ts";
 
 const DELIVERED = { delivered: true, error: null };
 const TEST = "This is a test notification from Jangada.";

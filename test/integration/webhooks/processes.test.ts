@@ -4,12 +4,12 @@ import { createServer } from "node:https";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { expect, it, onTestFinished } from "vitest";
-import { startServer } from "../../../load/lib/server.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { receiver } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { ask } from "../http/access/closed-host.js";
-import { certify, root } from "../tls/certificates.js";
+import { startServer } from "../../../load/lib/server.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { certify, root } from "../tls/certificates.ts";
 
 it("a webhook trusts NODE_EXTRA_CA_CERTS, and checks the certificate's name and expiry", async () => {
   const folder = testDirectory("webhooks");

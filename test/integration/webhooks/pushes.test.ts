@@ -1,12 +1,12 @@
 /** Tests webhooks (consumers that push to a URL) on a real node. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { type Call, isSigned, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.js";
-import { eventually } from "../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { until } from "../../support/until.js";
-import { ask } from "../http/access/closed-host.js";
-import { startTlsNode } from "../tls/support.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { type Call, isSigned, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
+import { until } from "../../support/until.ts";
+import { ask } from "../http/access/closed-host.ts";
+import { startTlsNode } from "../tls/support.ts";
 
 let node: TestNode;
 beforeAll(async () => {

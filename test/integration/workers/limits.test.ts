@@ -4,11 +4,11 @@ import { Agent, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { type Account, Administrator } from "../../../load/lib/accounts.js";
-import { eventually } from "../../support/eventually.js";
-import { EC, RSA, startProvider } from "../../unit/security/provider.js";
-import { ask, Device, headersOf } from "../access/matrix-stage.js";
-import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
+import { type Account, Administrator } from "../../../load/lib/accounts.ts";
+import { eventually } from "../../support/eventually.ts";
+import { EC, RSA, startProvider } from "../../unit/security/provider.ts";
+import { ask, Device, headersOf } from "../access/matrix-stage.ts";
+import { type NodeWithWorkers, startWithWorkers } from "./real-node.ts";
 
 const QUOTA_EXCEEDED = 0x97;
 

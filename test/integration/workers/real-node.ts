@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
+import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.ts";
 
 export interface NodeWithWorkers extends Server {
   /** The node's HTTP address, as `http://127.0.0.1:port`. */

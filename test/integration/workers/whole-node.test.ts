@@ -1,14 +1,14 @@
 /** Tests that a node with workers looks like a single node to an operator. */
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { memberTable } from "../../../src/cli/cluster.js";
-import { shapes } from "../../../src/services/overview/base/report.js";
-import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
-import { eventually } from "../../support/eventually.js";
-import { StreamClient } from "../../support/stream-client.js";
-import { edgeOf, started } from "../edges/stage.js";
-import { read, seriesAt, sysAt } from "../edges/watching.js";
-import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
+import { memberTable } from "../../../src/cli/cluster.ts";
+import { shapes } from "../../../src/services/overview/base/report.ts";
+import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.ts";
+import { eventually } from "../../support/eventually.ts";
+import { StreamClient } from "../../support/stream-client.ts";
+import { edgeOf, started } from "../edges/stage.ts";
+import { read, seriesAt, sysAt } from "../edges/watching.ts";
+import { type NodeWithWorkers, startWithWorkers } from "./real-node.ts";
 
 const IDS = ["a", "b", "c", "d", "e", "f"];
 const PUBLISHES = [1, 0, 0, 4, 16, 0];

@@ -1,7 +1,7 @@
 /** Rule 4: a limit on publishes neither refuses nor delays a CONNECT or a subscription. */
-import type { History } from "../history.js";
-import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.js";
-import type { Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.ts";
+import type { Queue } from "./queues.ts";
 
 /** The codes with which a CONNECT fails because the device has left or connected again, or the node is stopping. */
 const UNRELATED = /^(connection_lost|session_displaced|taken_over|shutting_down)$/;

@@ -1,6 +1,6 @@
 /** What the checks have in common. */
-import type { History } from "../history.js";
-import type { Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import type { Queue } from "./queues.ts";
 
 /** Something that a rule forbids. `rule` is the same for all violations of one kind. */
 export interface Violation {

@@ -1,7 +1,7 @@
 /** Rule 1: a limit only delays a connection's publishes, in order. Its other packets are still noticed. */
-import type { History } from "../history.js";
-import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.js";
-import { byAccount, largestCostMs, QUEUE_BYTES_MAX, type Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.ts";
+import { byAccount, largestCostMs, QUEUE_BYTES_MAX, type Queue } from "./queues.ts";
 
 /** A full queue that takes less than this, or than the keep-alive, pauses the socket and drops nothing. */
 const PAUSE_MS = 60_000;

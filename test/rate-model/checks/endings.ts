@@ -2,10 +2,10 @@
  * Rule 3: the end of a connection loses nothing that was queued, and causes few duplicates. What the overdraft's limit
  * drops is judged in overdraft.ts.
  */
-import { limits } from "../../../src/base/limits/limits.js";
-import type { ConnectionRecord, History, Publish } from "../history.js";
-import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.js";
-import { grouped, isReadLate, type Queue } from "./queues.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { ConnectionRecord, History, Publish } from "../history.ts";
+import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.ts";
+import { grouped, isReadLate, type Queue } from "./queues.ts";
 
 function isStored({ position }: Publish): boolean {
   return position !== undefined;

@@ -1,7 +1,7 @@
 /** A client's messages are stored in the order in which it sent them, also across its connections. */
-import type { History } from "../history.js";
-import type { Violation } from "./check.js";
-import { grouped, type Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import type { Violation } from "./check.ts";
+import { grouped, type Queue } from "./queues.ts";
 
 export function* checkOrder(_: History, queues: readonly Queue[]): Iterable<Violation> {
   for (const sameClient of grouped(queues, ({ clientId }) => clientId)) {

@@ -2,10 +2,10 @@
  * Rule 5: reconnecting does not evade the limit for long. Only the tail of an ending queue is dropped, only near the
  * overdraft's limit, and never silently.
  */
-import type { History, Moment } from "../history.js";
-import { overdraftLimitMs } from "../program.js";
-import { BURST_MS, seconds, type Violation } from "./check.js";
-import { byAccount, type Entry, endingCostMs, largestCostMs, type Queue } from "./queues.js";
+import type { History, Moment } from "../history.ts";
+import { overdraftLimitMs } from "../program.ts";
+import { BURST_MS, seconds, type Violation } from "./check.ts";
+import { byAccount, type Entry, endingCostMs, largestCostMs, type Queue } from "./queues.ts";
 
 /** The log has separate lines for this many clients at a time. */
 const LOGGED_CLIENTS_MAX = 900;

@@ -1,5 +1,5 @@
 /** Works out from a history how each connection's queue developed. All checks build on this. */
-import type { ConnectionRecord, History, Moment, Publish } from "../history.js";
+import type { ConnectionRecord, History, Moment, Publish } from "../history.ts";
 
 /** The size of a full queue, and what each publish adds to it besides its body. */
 export const QUEUE_BYTES_MAX = 1024 * 1024;

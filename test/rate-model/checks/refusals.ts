@@ -1,8 +1,8 @@
 /** Rule 2: a publish is refused only at the head of its queue, and only if other connections make it wait too long. */
-import type { History } from "../history.js";
-import { FREE_OVERDRAFT_MS } from "../program.js";
-import { seconds, type Violation } from "./check.js";
-import { byAccount, endingCostMs, headAt, largestCostMs, type Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import { FREE_OVERDRAFT_MS } from "../program.ts";
+import { seconds, type Violation } from "./check.ts";
+import { byAccount, endingCostMs, headAt, largestCostMs, type Queue } from "./queues.ts";
 
 const WAIT_MS_MAX = 5_000;
 

@@ -1,7 +1,7 @@
 /** A will is published once, on time, and after its connection's messages. DISCONNECT discards it. */
-import type { History } from "../history.js";
-import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.js";
-import { grouped, isReadLate, type Queue } from "./queues.js";
+import type { History } from "../history.ts";
+import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.ts";
+import { grouped, isReadLate, type Queue } from "./queues.ts";
 
 /** Returns when the server could know that the connection had ended, or infinity if it could not. */
 function dueMs({ program }: History, { connection, fullAtMs }: Queue): number {

@@ -5,13 +5,13 @@
  * A publish must be refused unless the user has write permission at that point in the log. A user may receive a message
  * only if the user had read permission at some time after both the message and the connection were committed.
  */
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { type Fact, identityOf } from "../checkers/ledger.js";
-import type { World } from "../world/world.js";
-import { guestReads, guestWrites } from "./sim-logins.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { Command, PublishCommand } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { type Fact, identityOf } from "../checkers/ledger.ts";
+import type { World } from "../world/world.ts";
+import { guestReads, guestWrites } from "./sim-logins.ts";
 
 interface Rules {
   /** Each grant is a string of the form "subject permission filter". */

@@ -1,12 +1,12 @@
 /** A simulated administrator who adds users, and then grants, revokes and denies permissions and blocks users while faults are injected. */
-import type { AccessChange, AccessGrant, Identity } from "../../../src/base/access/model.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { SimGlutton } from "./sim-glutton.js";
-import { isGuest, simLogin } from "./sim-logins.js";
-import { ALWAYS, PASSING, ROLES } from "./sim-user.js";
+import type { AccessChange, AccessGrant, Identity } from "../../../src/base/access/model.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { SimGlutton } from "./sim-glutton.ts";
+import { isGuest, simLogin } from "./sim-logins.ts";
+import { ALWAYS, PASSING, ROLES } from "./sim-user.ts";
 
 const TEAM = "@team";
 const UNSTEADY = ROLES.filter(({ name }) => name !== "steady").map(({ name }) => name);

@@ -1,14 +1,14 @@
 /** Checks that one user cannot crowd out the others. A user floods a node with commands, and the node must still accept a second user's. */
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
-import { DELAYED } from "../delays/delay-book.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { publishOf } from "../order/writer.js";
-import { mqttFilterOf } from "../profile.js";
-import { transactionOf } from "../transactions/sim-editor.js";
-import { VALUES } from "../transactions/transaction-book.js";
-import type { Chance } from "../world/chance.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.ts";
+import { DELAYED } from "../delays/delay-book.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { publishOf } from "../order/writer.ts";
+import { mqttFilterOf } from "../profile.ts";
+import { transactionOf } from "../transactions/sim-editor.ts";
+import { VALUES } from "../transactions/transaction-book.ts";
+import type { Chance } from "../world/chance.ts";
 
 const GLUTTON = "glutton";
 const LATER = "glutton/later";

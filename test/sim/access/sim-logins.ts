@@ -1,5 +1,5 @@
 /** Builds the identities of simulated users. A "guest" user gets its permissions from an external login service each time it connects. */
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
 
 /** The topic that the login service grants to guests. They have no stored permission of their own for it. */
 const ANSWERED_TOPIC = "keep/b";

@@ -7,15 +7,15 @@
  * loses a permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { Handler } from "../checkers/handler.js";
-import { contentTypeOf, identityOf } from "../checkers/ledger.js";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { mqttFilterOf } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import { simLogin } from "./sim-logins.js";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { Handler } from "../checkers/handler.ts";
+import { contentTypeOf, identityOf } from "../checkers/ledger.ts";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { mqttFilterOf } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import { simLogin } from "./sim-logins.ts";
 
 /** Every user may read and write this topic, unless blocked. */
 export const ALWAYS = "keep/a";

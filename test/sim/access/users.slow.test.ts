@@ -1,8 +1,8 @@
 /** Simulation runs with users whose permissions are granted and revoked, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { USERS } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { USERS } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = 4;
 

@@ -6,16 +6,16 @@
  * publish them in the same order. The only other alarm messages allowed are those that raise an alarm after its wait.
  */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { ALARMS } from "../checkers/ledger.js";
-import type { Proposal } from "../order/proposals.js";
-import { PRECISION_MS, type TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
-import { Outages } from "./outages.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/state-machine/command.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { ALARMS } from "../checkers/ledger.ts";
+import type { Proposal } from "../order/proposals.ts";
+import { PRECISION_MS, type TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
+import { Outages } from "./outages.ts";
 
 export const SENSORS = "sensors/";
 /** The largest difference between the wait times of a run's alarm rules. */

@@ -1,14 +1,14 @@
 /** A simulated operator who sets, changes, mutes and removes alarm rules, and deletes sensor topics. `AlarmBook` checks the results. */
 
-import { JangadaError } from "../../../src/base/errors.js";
-import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.js";
-import type { HttpContext } from "../../../src/protocols/http/context.js";
-import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { SimClock } from "../world/sim-clock.js";
-import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.ts";
+import type { HttpContext } from "../../../src/protocols/http/context.ts";
+import type { AlarmSettings, Command } from "../../../src/state-machine/command.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { SimClock } from "../world/sim-clock.ts";
+import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.ts";
 
 /** The names of the alarm rules. "quiet" detects silence, "warm" a lasting high value and "hot" any high value. "either" changes its kind. */
 export const RULES = ["quiet", "warm", "hot", "either"] as const;

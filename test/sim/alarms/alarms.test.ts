@@ -1,10 +1,10 @@
 /** Simulation runs with sensors and alarm rules, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withAlarms } from "../mutants/alarm-mutants.js";
-import type { Profile, Size } from "../profile.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withAlarms } from "../mutants/alarm-mutants.ts";
+import type { Profile, Size } from "../profile.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(3, 60);
 const WAYS = [

@@ -4,14 +4,14 @@
  * those patterns call for must then be raised.
  */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { MISHAPS, type Stage, strike } from "../idle-periods/mishaps.js";
-import type { Life } from "../nodes/life.js";
-import type { Chance } from "../world/chance.js";
-import { alarmOf, WAITS_DIFFER_MS } from "./alarm-book.js";
-import { AlarmOperator, RULES, TOPICS, UNUSED } from "./alarm-operator.js";
-import { HABITS, type Habit, Sensor } from "./sensor.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { MISHAPS, type Stage, strike } from "../idle-periods/mishaps.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Chance } from "../world/chance.ts";
+import { alarmOf, WAITS_DIFFER_MS } from "./alarm-book.ts";
+import { AlarmOperator, RULES, TOPICS, UNUSED } from "./alarm-operator.ts";
+import { HABITS, type Habit, Sensor } from "./sensor.ts";
 
 const PATIENCE_MS = 30_000;
 const RETRY_MS = 250;

@@ -1,6 +1,6 @@
 /** Records the periods in which the cluster could not accept messages. It watches the simulated processes and disks, and not the log. */
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
 
 /** The kind of an outage. In a "stall", the leader is frozen or every disk is full. */
 type Kind = "no leader" | "stall";

@@ -1,9 +1,9 @@
 /** A simulated sensor that publishes values to its own topic through any node. From time to time it changes its reporting pattern. */
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { publishOf } from "../order/writer.js";
-import type { Chance } from "../world/chance.js";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { publishOf } from "../order/writer.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** The value for each level. "between" lies between a rule's thresholds for raising and clearing. "erased" deletes the retained message. */
 const VALUES = {

@@ -2,12 +2,12 @@
  * Opens one black hole after another during the fault phase, and makes large writes meanwhile. The other faults go on,
  * so that the safety checkers see stalled leaders together with crashes, membership changes and snapshots.
  */
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
-import { writeLarge } from "./large-write.js";
-import { openBlackHole } from "./open-black-hole.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
+import { writeLarge } from "./large-write.ts";
+import { openBlackHole } from "./open-black-hole.ts";
 
 /** The mean pause between two black holes. */
 const PAUSE_TICKS = 40;

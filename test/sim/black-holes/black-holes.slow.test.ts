@@ -1,11 +1,11 @@
 /** Simulation runs in which one member's links pass only small frames. */
 
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { BLACK_HOLES } from "../mutants/stalled-leader-mutants.js";
-import type { Size } from "../profile.js";
-import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
-import { type RunOptions, type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { BLACK_HOLES } from "../mutants/stalled-leader-mutants.ts";
+import type { Size } from "../profile.ts";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.ts";
+import { type RunOptions, type RunResult, run } from "../simulation.ts";
 
 async function runSeeds(nodes: Size, seeds: number, options: Partial<RunOptions>): Promise<RunResult[]> {
   const results: RunResult[] = [];

@@ -2,12 +2,12 @@
  * Checks liveness while one voter is behind a black hole and nothing else is wrong: every other member must keep
  * committing large writes. The black hole stays until the last of those writes is acknowledged.
  */
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
-import { writeLarge } from "./large-write.js";
-import { openBlackHole } from "./open-black-hole.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
+import { writeLarge } from "./large-write.ts";
+import { openBlackHole } from "./open-black-hole.ts";
 
 /** The time within which each write must be acknowledged, including its retries. */
 const BOUND_MS = 15_000;

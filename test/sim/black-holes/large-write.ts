@@ -1,7 +1,7 @@
 /** Publishes a message that is too large for any black hole, and reports its acknowledgement to the ledger. */
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
 
 const PAYLOAD_BYTES = 3_000;
 

@@ -1,9 +1,9 @@
 /** Draws a black hole, and puts it on the links of one member. */
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { BlackHole } from "../world/black-hole.js";
-import type { Chance } from "../world/chance.js";
-import { machineOf } from "../world/sim-network.js";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { BlackHole } from "../world/black-hole.ts";
+import type { Chance } from "../world/chance.ts";
+import { machineOf } from "../world/sim-network.ts";
 
 /** The possible size limits. The lower one also drops some of the ordinary clients' writes. */
 const BYTES_MAX = [500, 1_400];

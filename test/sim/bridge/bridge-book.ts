@@ -4,10 +4,10 @@
  *
  * This class also checks that every incoming message is stored. `ConsumerBook` checks that every outgoing one is sent.
  */
-import { type Fact, isFromBridge, type Ledger } from "../checkers/ledger.js";
-import type { Profile } from "../profile.js";
-import type { World } from "../world/world.js";
-import { DROPPED_TOPIC } from "./bridge-operator.js";
+import { type Fact, isFromBridge, type Ledger } from "../checkers/ledger.ts";
+import type { Profile } from "../profile.ts";
+import type { World } from "../world/world.ts";
+import { DROPPED_TOPIC } from "./bridge-operator.ts";
 
 /** The messages of one topic that have crossed the bridge in one direction. Each is identified by its number in publishing order. */
 interface Arrivals {

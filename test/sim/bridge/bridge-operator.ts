@@ -1,13 +1,13 @@
 /** A simulated operator who adds the bridge, and then pauses, resumes and reconfigures it. The bridge is left running after the faults. */
 
-import { writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
-import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
-import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
-import { bridgeSettings } from "../../support/bridge-settings.js";
-import { putOf } from "../consumers/sim-operator.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.ts";
+import type { Command, ConsumerSettings } from "../../../src/state-machine/command.ts";
+import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { bridgeSettings } from "../../support/bridge-settings.ts";
+import { putOf } from "../consumers/sim-operator.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export const BRIDGE = "link";
 export const PREFIX = "site/";

@@ -4,16 +4,16 @@
  * down, drops connections, and refuses one topic or all topics for a while.
  */
 
-import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.js";
-import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { contentTypeOf, type Fact, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Receipt } from "../traces/receipts.js";
-import type { Chance } from "../world/chance.js";
-import { BridgeBook } from "./bridge-book.js";
-import { BRIDGE, PREFIX } from "./bridge-operator.js";
-import { SimLink } from "./sim-link.js";
+import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.ts";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { contentTypeOf, type Fact, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Receipt } from "../traces/receipts.ts";
+import type { Chance } from "../world/chance.ts";
+import { BridgeBook } from "./bridge-book.ts";
+import { BRIDGE, PREFIX } from "./bridge-operator.ts";
+import { SimLink } from "./sim-link.ts";
 
 /** The topics that the remote broker publishes to. Jangada cannot store the last topic, because its name has a control character. */
 const TOPICS = ["far/a", "far/a", "far/b", "far/b", "far/b/c", "far/\u0001"];

@@ -5,11 +5,11 @@ import type {
   LinkListener,
   LinkMessage,
   LinkTerms,
-} from "../../../src/services/consumers/bridge/link.js";
-import { type Fact, identityOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import { BRIDGE, PREFIX } from "./bridge-operator.js";
-import type { OtherBroker } from "./other-broker.js";
+} from "../../../src/services/consumers/bridge/link.ts";
+import { type Fact, identityOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import { BRIDGE, PREFIX } from "./bridge-operator.ts";
+import type { OtherBroker } from "./other-broker.ts";
 
 export class SimLink implements BridgeLink {
   readonly #broker: OtherBroker;

@@ -1,8 +1,8 @@
 /** Checks the messages that an MQTT client receives under one subscription identifier, or all of them if it uses no identifiers. */
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { Setting } from "../nodes/setting.js";
-import type { World } from "../world/world.js";
-import type { Fact, Ledger } from "./ledger.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { World } from "../world/world.ts";
+import type { Fact, Ledger } from "./ledger.ts";
 
 export type Filters = readonly { readonly filter: string; readonly qos: 1 | 2 }[];
 

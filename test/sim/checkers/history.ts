@@ -4,30 +4,30 @@
  * use this "reference state machine" to know the correct state. The cluster's membership is read from the entries too.
  */
 
-import { EntryKind, type MembershipChange, type NodeId } from "../../../cluster/base/types.js";
-import type { LogStore } from "../../../cluster/log/log-store.js";
-import type { CommittedEntry } from "../../../cluster/state-machine.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { type Applied, LATE } from "../../../src/state-machine/effects.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { AlarmBook } from "../alarms/alarm-book.js";
-import { ConsumerBook } from "../consumers/consumer-book.js";
-import { DelayBook } from "../delays/delay-book.js";
-import { RoomBook } from "../delays/room-book.js";
-import { tagOf } from "../disks/sim-disk.js";
-import { EdgeBook } from "../edges/edge-book.js";
-import { OrderBook } from "../order/order-book.js";
-import { Proposals } from "../order/proposals.js";
-import { ClientBook } from "../presence/client-book.js";
-import { PresenceBook } from "../presence/presence-book.js";
-import { mayTrim, type Profile, topicsMaxOf } from "../profile.js";
-import { LossAudit } from "../retention/loss-audit.js";
-import { TimeBook } from "../time/time-book.js";
-import { TransactionBook } from "../transactions/transaction-book.js";
-import type { World } from "../world/world.js";
-import { SessionBook } from "./session-book.js";
+import { EntryKind, type MembershipChange, type NodeId } from "../../../cluster/base/types.ts";
+import type { LogStore } from "../../../cluster/log/log-store.ts";
+import type { CommittedEntry } from "../../../cluster/state-machine.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { type Applied, LATE } from "../../../src/state-machine/effects.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { AlarmBook } from "../alarms/alarm-book.ts";
+import { ConsumerBook } from "../consumers/consumer-book.ts";
+import { DelayBook } from "../delays/delay-book.ts";
+import { RoomBook } from "../delays/room-book.ts";
+import { tagOf } from "../disks/sim-disk.ts";
+import { EdgeBook } from "../edges/edge-book.ts";
+import { OrderBook } from "../order/order-book.ts";
+import { Proposals } from "../order/proposals.ts";
+import { ClientBook } from "../presence/client-book.ts";
+import { PresenceBook } from "../presence/presence-book.ts";
+import { mayTrim, type Profile, topicsMaxOf } from "../profile.ts";
+import { LossAudit } from "../retention/loss-audit.ts";
+import { TimeBook } from "../time/time-book.ts";
+import { TransactionBook } from "../transactions/transaction-book.ts";
+import type { World } from "../world/world.ts";
+import { SessionBook } from "./session-book.ts";
 
 /** The index of the first real entry. Index 1 is the initial state of every cluster. */
 const FIRST_INDEX = 2;

@@ -3,14 +3,14 @@
  * messages may arrive in the client's next session.
  */
 import type { IPublishPacket } from "mqtt-packet";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { PACKET_IDS } from "../../../src/protocols/mqtt/delivery/packet-id.js";
-import { RECORDED_EXPIRING_SINCE } from "../../../src/state-machine/cluster-version.js";
-import type { Level } from "../clients/mqtt-client.js";
-import type { Setting } from "../nodes/setting.js";
-import { Interest } from "./interest.js";
-import { type Fact, identityOf, payloadOf } from "./ledger.js";
-import type { Stay } from "./session-book.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { PACKET_IDS } from "../../../src/protocols/mqtt/delivery/packet-id.ts";
+import { RECORDED_EXPIRING_SINCE } from "../../../src/state-machine/cluster-version.ts";
+import type { Level } from "../clients/mqtt-client.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { Interest } from "./interest.ts";
+import { type Fact, identityOf, payloadOf } from "./ledger.ts";
+import type { Stay } from "./session-book.ts";
 
 export interface InboxOptions {
   readonly name: string;

@@ -1,8 +1,8 @@
 /** Checks a node's stored messages against all observed messages (ledger.ts), and its state against the applied log (history.ts). */
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { MemberLife } from "../nodes/member-life.js";
-import type { Setting } from "../nodes/setting.js";
-import { hasSmallBacklogs, mayTrim } from "../profile.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { MemberLife } from "../nodes/member-life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { hasSmallBacklogs, mayTrim } from "../profile.ts";
 
 async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];

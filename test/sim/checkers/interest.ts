@@ -3,9 +3,9 @@
  * expected messages are known exactly, with one exception: while a SUBSCRIBE or UNSUBSCRIBE waits for its
  * acknowledgement, the messages that it affects are optional.
  */
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { World } from "../world/world.js";
-import type { Fact, Ledger } from "./ledger.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { World } from "../world/world.ts";
+import type { Fact, Ledger } from "./ledger.ts";
 
 /** The range of the stream that one subscription covers. All fields are stream positions. */
 interface Span {

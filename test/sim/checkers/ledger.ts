@@ -4,12 +4,12 @@
  * offsets have no gaps.
  */
 
-import { BRIDGE_PUBLISHERS } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Published } from "../../../src/state-machine/effects.js";
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import { Downtime } from "../time/downtime.js";
-import type { World } from "../world/world.js";
+import { BRIDGE_PUBLISHERS } from "../../../src/state-machine/consumers/consumer-view.ts";
+import type { Published } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import { Downtime } from "../time/downtime.ts";
+import type { World } from "../world/world.ts";
 
 export interface Fact {
   readonly id: string;

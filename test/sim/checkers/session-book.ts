@@ -4,16 +4,16 @@
  * where the state machine and the model disagree.
  */
 
-import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import { AccessBook } from "../access/access-book.js";
-import type { OrderBook } from "../order/order-book.js";
-import { provesStart } from "../presence/presence-book.js";
-import { Downtime } from "../time/downtime.js";
-import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
-import { identityOf, isDeadLetter } from "./ledger.js";
-import { ShareBook } from "./share-book.js";
+import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import { AccessBook } from "../access/access-book.ts";
+import type { OrderBook } from "../order/order-book.ts";
+import { provesStart } from "../presence/presence-book.ts";
+import { Downtime } from "../time/downtime.ts";
+import type { TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
+import { identityOf, isDeadLetter } from "./ledger.ts";
+import { ShareBook } from "./share-book.ts";
 
 /** The parameters of a client's CONNECT. The id of its will identifies the connection. */
 export interface Asked {

@@ -4,18 +4,18 @@
  * second member only if the first one left without acknowledging it.
  */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import type {
   SessionProgress,
   SubscribeCommand,
   UnsubscribeCommand,
-} from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { KeyBook } from "../ordered-shares/key-book.js";
-import type { World } from "../world/world.js";
-import type { Ledger } from "./ledger.js";
-import type { Stay } from "./session-book.js";
+} from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { KeyBook } from "../ordered-shares/key-book.ts";
+import type { World } from "../world/world.ts";
+import type { Ledger } from "./ledger.ts";
+import type { Stay } from "./session-book.ts";
 
 /** One delivery of a message to a member, on one of its connections. */
 interface Taking {

@@ -4,11 +4,11 @@
  */
 
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
-import type { Life } from "../nodes/life.js";
-import type { PacketObserver } from "../traces/receipts.js";
-import type { Chance } from "../world/chance.js";
-import { SimSocket } from "../world/sim-socket.js";
-import type { World } from "../world/world.js";
+import type { Life } from "../nodes/life.ts";
+import type { PacketObserver } from "../traces/receipts.ts";
+import type { Chance } from "../world/chance.ts";
+import { SimSocket } from "../world/sim-socket.ts";
+import type { World } from "../world/world.ts";
 
 export interface MqttListener {
   packet(packet: Packet): void;

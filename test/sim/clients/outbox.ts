@@ -3,10 +3,10 @@
  * one connection must be stored in that order. `OrderBook` checks the order across connections.
  */
 
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import type { MqttConnection } from "./mqtt-client.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import type { MqttConnection } from "./mqtt-client.ts";
 
 const TOPICS = ["keep/a", "keep/b", "keep/b/c"];
 /** The number of packet identifiers that the client uses. It is small, so that they are reused often and the server must free them in time. */

@@ -3,14 +3,14 @@
  * are retried if their outcome is unknown. Every result is checked against the list of observed messages (`Ledger`).
  */
 
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult, Published } from "../../../src/state-machine/effects.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import { calmly, type Setting } from "../nodes/setting.js";
-import { hasShortAge } from "../profile.js";
-import type { Chance } from "../world/chance.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult, Published } from "../../../src/state-machine/effects.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import { calmly, type Setting } from "../nodes/setting.ts";
+import { hasShortAge } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
 
 const KEPT_TOPICS = ["keep/a", "keep/b", "keep/b/c"];
 const PASSING_TOPICS = ["temp/a", "temp/b"];

@@ -3,10 +3,10 @@
  * must have every message that was acknowledged anywhere before the read began. The node must also refuse to resume a
  * stream from a position that does not exist yet.
  */
-import { JangadaError } from "../../../src/base/errors.js";
-import type { Life } from "../nodes/life.js";
-import { calmly, type Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import type { Life } from "../nodes/life.ts";
+import { calmly, type Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** The probability that a read goes to every node at once. */
 const EVERYWHERE_CHANCE = 0.15;

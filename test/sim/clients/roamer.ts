@@ -5,17 +5,17 @@
  * must receive.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import { Inbox } from "../checkers/inbox.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Stay } from "../checkers/session-book.js";
-import { keyOf } from "../checkers/share-book.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { mayTrim, mqttFilterOf } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import { type Level, MqttConnection } from "./mqtt-client.js";
-import { Outbox } from "./outbox.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import { Inbox } from "../checkers/inbox.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Stay } from "../checkers/session-book.ts";
+import { keyOf } from "../checkers/share-book.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { mayTrim, mqttFilterOf } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import { type Level, MqttConnection } from "./mqtt-client.ts";
+import { Outbox } from "./outbox.ts";
 
 const FILTERS = ["#", "keep/a", "keep/+", "temp/a", "keep/b/#"];
 /** The timeout for a CONNACK. */

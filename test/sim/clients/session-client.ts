@@ -4,14 +4,14 @@
  * keeps the guarantees of each.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { type Filters, Handler } from "../checkers/handler.js";
-import { contentTypeOf, identityOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { mqttFilterOf } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import { MqttConnection } from "./mqtt-client.js";
-import { Outbox } from "./outbox.js";
+import { type Filters, Handler } from "../checkers/handler.ts";
+import { contentTypeOf, identityOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { mqttFilterOf } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import { MqttConnection } from "./mqtt-client.ts";
+import { Outbox } from "./outbox.ts";
 
 const FILTERS = ["#", "keep/a", "keep/+", "temp/a", "keep/b/#"];
 /** The timeout for a CONNACK. */

@@ -2,14 +2,14 @@
  * A subscriber that remembers only its last event id, and resumes from it. It must see every matching message once and
  * in order, or be notified of a gap. It may miss messages that were deleted meanwhile.
  */
-import { UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
-import type { Fact } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { mayTrim } from "../profile.js";
-import type { Chance } from "../world/chance.js";
+import { UNKNOWN_TOPIC } from "../../../src/store/repairs.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.ts";
+import type { Fact } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { mayTrim } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
 
 const FILTERS = [["#"], ["keep/a"], ["temp/a"], ["keep/+"], ["keep/b/#", "temp/b"], ["keep/a", "keep/b"]];
 

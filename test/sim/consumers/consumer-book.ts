@@ -3,7 +3,7 @@
  * class updates from the log. Every job that goes to a worker or a webhook endpoint is then compared with that model.
  */
 
-import type { JobDelivery } from "../../../src/services/consumers/consumers.js";
+import type { JobDelivery } from "../../../src/services/consumers/consumers.ts";
 import {
   type AckCommand,
   type BuryCommand,
@@ -12,18 +12,18 @@ import {
   type PutConsumerCommand,
   SEEK_LATEST,
   type TransactionCommand,
-} from "../../../src/state-machine/command.js";
-import type { ConsumerState } from "../../../src/state-machine/consumers/consumer-state.js";
-import { type Applied, type CommandResult, type Lease, leaseOf } from "../../../src/state-machine/effects.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import type { AccessBook } from "../access/access-book.js";
-import { isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.js";
-import { ABANDONED_QUEUE } from "../retention/log-model.js";
-import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
-import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.js";
+} from "../../../src/state-machine/command.ts";
+import type { ConsumerState } from "../../../src/state-machine/consumers/consumer-state.ts";
+import { type Applied, type CommandResult, type Lease, leaseOf } from "../../../src/state-machine/effects.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import type { AccessBook } from "../access/access-book.ts";
+import { isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.ts";
+import { ABANDONED_QUEUE } from "../retention/log-model.ts";
+import type { TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
+import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.ts";
 
 export class ConsumerBook implements Moment {
   readonly name = "a consumer";

@@ -3,17 +3,17 @@
  * each lease, acknowledgement and dead letter in log order.
  */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { readBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
-import type { ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";
-import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Lease } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import { DROPPED_TOPIC } from "../bridge/bridge-operator.js";
-import { isFromDeleted } from "../checkers/ledger.js";
-import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { readBridge } from "../../../src/services/consumers/bridge/bridge-settings.ts";
+import type { ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.ts";
+import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.ts";
+import type { Lease } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import { DROPPED_TOPIC } from "../bridge/bridge-operator.ts";
+import { isFromDeleted } from "../checkers/ledger.ts";
+import type { TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
 
 /** A message as a job of one consumer. Rewinding the consumer or retrying its dead letters creates a new job for the same message. */
 export interface Work {

@@ -1,11 +1,11 @@
 /** A simulated webhook endpoint that consumers push jobs to. It may accept a job, refuse it, respond slowly, go down, or return 410 Gone. */
-import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { History } from "../checkers/history.js";
-import type { Life } from "../nodes/life.js";
-import type { Profile } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import type { World } from "../world/world.js";
+import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { History } from "../checkers/history.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Profile } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
 
 /** Returns whether every worker and endpoint fails on this message. The offset decides, so a retried dead letter fails again. */
 export function alwaysFails({ offset }: StoredMessage): boolean {

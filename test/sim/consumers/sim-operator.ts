@@ -1,18 +1,18 @@
 /** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
-import { SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import {
   type Command,
   type ConsumerSettings,
   type PutConsumerCommand,
   SEEK_LATEST,
-} from "../../../src/state-machine/command.js";
-import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
-import { ALWAYS, PASSING } from "../access/sim-user.js";
-import { ALARMS } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+} from "../../../src/state-machine/command.ts";
+import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { ALWAYS, PASSING } from "../access/sim-user.ts";
+import { ALARMS } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 const NAMES = ["one", "two", "three"];
 const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];

@@ -3,21 +3,21 @@
  * acknowledge a job at once, late, twice or never, and at any node. `ConsumerBook` checks what it receives.
  */
 
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { JangadaError } from "../../../src/base/errors.js";
-import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.js";
-import { parseReceipt } from "../../../src/services/consumers/receipt.js";
-import { immediateWrite } from "../../../src/state-machine/command.js";
-import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
-import { CONSUMER } from "../idle-periods/waiters.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { publishOf } from "../order/writer.js";
-import type { Receipt } from "../traces/receipts.js";
-import { transactionOf } from "../transactions/sim-editor.js";
-import { VALUES } from "../transactions/transaction-book.js";
-import type { Chance } from "../world/chance.js";
-import { alwaysFails } from "./sim-endpoint.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { JangadaError } from "../../../src/base/errors.ts";
+import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.ts";
+import { parseReceipt } from "../../../src/services/consumers/receipt.ts";
+import { immediateWrite } from "../../../src/state-machine/command.ts";
+import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { CONSUMER } from "../idle-periods/waiters.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { publishOf } from "../order/writer.ts";
+import type { Receipt } from "../traces/receipts.ts";
+import { transactionOf } from "../transactions/sim-editor.ts";
+import { VALUES } from "../transactions/transaction-book.ts";
+import type { Chance } from "../world/chance.ts";
+import { alwaysFails } from "./sim-endpoint.ts";
 
 /** A user whose permissions are granted and revoked during the run. */
 const USER = "screen1";

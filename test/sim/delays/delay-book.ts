@@ -22,16 +22,16 @@ import type {
   Envelope,
   Occurrence,
   RecurCommand,
-} from "../../../src/state-machine/command.js";
-import type { DelayedView } from "../../../src/state-machine/delays/delay-view.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import type { AccessBook } from "../access/access-book.js";
-import { identityOf, isDeadLetter } from "../checkers/ledger.js";
-import { Downtime } from "../time/downtime.js";
-import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
+} from "../../../src/state-machine/command.ts";
+import type { DelayedView } from "../../../src/state-machine/delays/delay-view.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import type { AccessBook } from "../access/access-book.ts";
+import { identityOf, isDeadLetter } from "../checkers/ledger.ts";
+import { Downtime } from "../time/downtime.ts";
+import type { TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
 
 /** The prefix of every delayed message's id. */
 export const DELAYED = "later-";

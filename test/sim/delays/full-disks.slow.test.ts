@@ -1,9 +1,9 @@
 /** Simulation runs in which delays, schedules, wills and presence timeouts become due while the disks are full. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { delaying } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { delaying } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(4, 100);
 const WAYS = [

@@ -1,8 +1,8 @@
 /** Checks that the leader flags its log entries with `lacksCapacity` when all simulated disks are full. Other checkers rely on that flag. */
 
-import type { Envelope } from "../../../src/state-machine/command.js";
-import type { Proposal } from "../order/proposals.js";
-import type { World } from "../world/world.js";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import type { Proposal } from "../order/proposals.ts";
+import type { World } from "../world/world.ts";
 
 export class RoomBook {
   readonly #world: World;

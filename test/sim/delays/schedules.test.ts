@@ -1,9 +1,9 @@
 /** Simulation runs with schedules, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { delaying, withLulls } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { delaying, withLulls } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const WAYS = ["occurrences of periods", "occurrences of cron", "schedules registered again"] as const;
 const LATE_WAYS = ["late occurrences", "expired occurrences", "delays that waited for schedules"] as const;

@@ -1,13 +1,13 @@
 /** A simulated client that submits, replaces and cancels delayed publishes, and repeats some requests. `DelayBook` checks the results. */
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { ALWAYS, PASSING } from "../access/sim-user.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { DELAYED } from "./delay-book.js";
-import { SimScheduler } from "./sim-scheduler.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { ALWAYS, PASSING } from "../access/sim-user.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { DELAYED } from "./delay-book.ts";
+import { SimScheduler } from "./sim-scheduler.ts";
 
 const TOPICS = [ALWAYS, PASSING, "temp/a"];
 const KEYS = ["hall", "door"];

@@ -1,12 +1,12 @@
 /** A simulated client that registers, replaces and cancels schedules, often registering the same one again. `DelayBook` checks the results. */
 
-import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.js";
-import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { contentTypeOf, payloadOf, REPEATED } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { EVERY_FIXED_SECOND } from "./delay-book.js";
+import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.ts";
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { contentTypeOf, payloadOf, REPEATED } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { EVERY_FIXED_SECOND } from "./delay-book.ts";
 
 const TOPIC = "timed/jobs";
 const KEYS = ["poll", "sweep", "report"];

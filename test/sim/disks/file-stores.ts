@@ -1,19 +1,19 @@
 /** Opens the production stores on a node's simulated disk. */
 
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import type { Durability } from "../../../cluster/log/segment-file.js";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { Scheduler } from "../../../common/scheduler.js";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import type { Durability } from "../../../cluster/log/segment-file.ts";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { Scheduler } from "../../../common/scheduler.ts";
 import type {
   RetentionOutcome,
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
-} from "../../../src/store/retention-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { isSealedFile } from "../../../src/store/snapshot-files.js";
-import type { FilesProfile } from "../profile.js";
-import { type Mount, MountedDisk } from "./sim-file-ports.js";
+} from "../../../src/store/retention-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { isSealedFile } from "../../../src/store/snapshot-files.ts";
+import type { FilesProfile } from "../profile.ts";
+import { type Mount, MountedDisk } from "./sim-file-ports.ts";
 
 /** The directory layout, which matches src/replica/directory/data-directory.ts. */
 export const GROUP_DIRECTORY = "/groups/0";

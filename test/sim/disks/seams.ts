@@ -1,12 +1,12 @@
 /** The functions that create a simulated node's stores. To test the simulator itself, they can be replaced to create buggy stores. */
 
-import type { LogStore } from "../../../cluster/log/log-store.js";
-import type { SnapshotStore } from "../../../cluster/log/snapshot-store.js";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { StateStore } from "../../../src/store/state/state-store.js";
-import { FileMessages, fileLog, fileSnapshots } from "./file-stores.js";
-import type { SimDisk } from "./sim-disk.js";
-import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.js";
+import type { LogStore } from "../../../cluster/log/log-store.ts";
+import type { SnapshotStore } from "../../../cluster/log/snapshot-store.ts";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { StateStore } from "../../../src/store/state/state-store.ts";
+import { FileMessages, fileLog, fileSnapshots } from "./file-stores.ts";
+import type { SimDisk } from "./sim-disk.ts";
+import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.ts";
 
 export interface Seams {
   /** Which stores to use: the production ones ("files"), the in-memory ones ("twins"), or whichever the seed picks ("either"). */

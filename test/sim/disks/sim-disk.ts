@@ -4,15 +4,15 @@
  * process cannot change it.
  */
 
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { emptyLogImage, type MemoryLogImage } from "../../support/memory-log.js";
-import type { MemorySnapshotImage } from "../../support/memory-snapshot-store.js";
-import type { MemoryStateImage } from "../../support/memory-state-store.js";
-import type { MemoryMessageImage } from "../../support/memory-store.js";
-import type { Chance } from "../world/chance.js";
-import type { Scope } from "../world/event-queue.js";
-import { type FileBase, GROUP_DIRECTORY } from "./file-stores.js";
-import { SimFiles } from "./sim-files.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { emptyLogImage, type MemoryLogImage } from "../../support/memory-log.ts";
+import type { MemorySnapshotImage } from "../../support/memory-snapshot-store.ts";
+import type { MemoryStateImage } from "../../support/memory-state-store.ts";
+import type { MemoryMessageImage } from "../../support/memory-store.ts";
+import type { Chance } from "../world/chance.ts";
+import type { Scope } from "../world/event-queue.ts";
+import { type FileBase, GROUP_DIRECTORY } from "./file-stores.ts";
+import { SimFiles } from "./sim-files.ts";
 
 /** A snapshot's messages that have been written but are not in use yet. */
 export interface StagedMessages {

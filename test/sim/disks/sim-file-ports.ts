@@ -2,12 +2,12 @@
  * The `Disk` interface on a simulated node's file system. Calls that only touch the page cache take no time, and syncs
  * take the simulated disk's latency. Calls from a process that has ended never return.
  */
-import type { Disk, DiskFile, DiskMode } from "../../../common/disk.js";
-import type { DiskCall, DiskFaults, Outcome } from "../faults/disk-faults.js";
-import type { Scope } from "../world/event-queue.js";
-import { Crashed } from "../world/world.js";
-import type { SimFile } from "./sim-file.js";
-import { type SimFiles, systemError } from "./sim-files.js";
+import type { Disk, DiskFile, DiskMode } from "../../../common/disk.ts";
+import type { DiskCall, DiskFaults, Outcome } from "../faults/disk-faults.ts";
+import type { Scope } from "../world/event-queue.ts";
+import { Crashed } from "../world/world.ts";
+import type { SimFile } from "./sim-file.ts";
+import { type SimFiles, systemError } from "./sim-files.ts";
 
 export interface Mount {
   readonly files: SimFiles;

@@ -3,7 +3,7 @@
  * power loss can undo all or part of that write. If a sync fails, its writes stay readable but never reach the disk, as
  * on Linux.
  */
-import type { Chance } from "../world/chance.js";
+import type { Chance } from "../world/chance.ts";
 
 /** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;

@@ -3,8 +3,8 @@
  * is not enough. A power loss keeps some of the unsynced directory changes: either the oldest ones, or a random subset
  * as on a file system without a journal.
  */
-import type { Chance } from "../world/chance.js";
-import { SimFile } from "./sim-file.js";
+import type { Chance } from "../world/chance.ts";
+import { SimFile } from "./sim-file.ts";
 
 type Node = SimFile | SimDirectory;
 type Renaming = readonly (readonly [name: string, node: Node | null])[];

@@ -2,13 +2,13 @@
  * Simulates the free space on a member's disk. In some runs the disk fills up, which pauses the member. The member
  * resumes when space is freed, or when it has discarded its stored messages to make room for a snapshot from a peer.
  */
-import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.js";
-import type { StorageSpace } from "../../../src/replica/storage.js";
-import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
-import type { MemberLife } from "../nodes/member-life.js";
-import type { Setting } from "../nodes/setting.js";
-import { SharedDisk } from "../retention/shared-disks.js";
-import type { Chance } from "../world/chance.js";
+import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.ts";
+import type { StorageSpace } from "../../../src/replica/storage.ts";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.ts";
+import type { MemberLife } from "../nodes/member-life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { SharedDisk } from "../retention/shared-disks.ts";
+import type { Chance } from "../world/chance.ts";
 
 const PLENTY = 1 << 30;
 /** The fraction of processes whose disk is low on space even while it is not full. */

@@ -1,9 +1,9 @@
 /** Tests that the simulator can compute the disk contents after a crash, even if the process died while waiting for something. */
 import { expect, test } from "vitest";
-import { Chance } from "../world/chance.js";
-import { Scope } from "../world/event-queue.js";
-import { emptyImages, SimDisk } from "./sim-disk.js";
-import { SimStateStore } from "./sim-stores.js";
+import { Chance } from "../world/chance.ts";
+import { Scope } from "../world/event-queue.ts";
+import { emptyImages, SimDisk } from "./sim-disk.ts";
+import { SimStateStore } from "./sim-stores.ts";
 
 test("a crash while a snapshot is still being read leaves none of that snapshot on disk", async () => {
   const disk = new SimDisk(emptyImages(), new Scope(), async () => undefined);

@@ -1,17 +1,17 @@
 /** The in-memory stores on a simulated disk, which has latency and can lose unfinished writes. */
 
-import type { SnapshotMeta } from "../../../cluster/base/types.js";
-import type { LogAppend } from "../../../cluster/log/log-store.js";
-import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.js";
-import type { StateStoreChange } from "../../../src/store/state/state-store.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
-import { MemoryStateStore } from "../../support/memory-state-store.js";
-import { type MemoryMessageImage, MemoryMessageStore } from "../../support/memory-store.js";
-import type { SimDisk } from "./sim-disk.js";
+import type { SnapshotMeta } from "../../../cluster/base/types.ts";
+import type { LogAppend } from "../../../cluster/log/log-store.ts";
+import type { SnapshotSink, SnapshotSource } from "../../../cluster/log/snapshot-store.ts";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.ts";
+import type { StateStoreChange } from "../../../src/store/state/state-store.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
+import { MemoryStateStore } from "../../support/memory-state-store.ts";
+import { type MemoryMessageImage, MemoryMessageStore } from "../../support/memory-store.ts";
+import type { SimDisk } from "./sim-disk.ts";
 
 export class SimLog extends MemoryLog {
   readonly #disk: SimDisk;

@@ -4,11 +4,11 @@
  * would have dropped the edge if the switch had failed.
  */
 
-import { Guest } from "../idle-periods/guest.js";
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import type { EdgeLife } from "./edge-life.js";
+import { Guest } from "../idle-periods/guest.ts";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import type { EdgeLife } from "./edge-life.ts";
 
 const TOPIC = "keep/a";
 const PATIENCE_MS = 10_000;

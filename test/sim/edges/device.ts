@@ -5,11 +5,11 @@
  * published exactly once.
  */
 
-import { contentTypeOf } from "../checkers/ledger.js";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { contentTypeOf } from "../checkers/ledger.ts";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export class Device {
   readonly name: string;

@@ -3,10 +3,10 @@
  * used twice, and that only an edge's current incarnation can change the state. `SessionBook` and `PresenceBook` check
  * what happens to an edge's clients when the edge is gone.
  */
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { type Applied, isEdge } from "../../../src/state-machine/effects.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { World } from "../world/world.js";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { type Applied, isEdge } from "../../../src/state-machine/effects.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { World } from "../world/world.ts";
 
 export class EdgeBook {
   /** The incarnation of each admitted edge, by name. */

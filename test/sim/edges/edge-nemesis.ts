@@ -1,11 +1,11 @@
 /** Injects faults into edges, workers and their links. The other fault injectors target the members. */
 
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { wrongClock } from "../world/sim-clock.js";
-import type { EdgeLife } from "./edge-life.js";
-import type { Edges } from "./edges.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { wrongClock } from "../world/sim-clock.ts";
+import type { EdgeLife } from "./edge-life.ts";
+import type { Edges } from "./edges.ts";
 
 /** The longest time, in heartbeats, until the leader drops a silent edge. It is the sum of three timeouts on the member and the leader. */
 const FORGOTTEN_BEATS = 26;

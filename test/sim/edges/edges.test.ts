@@ -1,10 +1,10 @@
 /** Simulation runs in which edges and workers also serve clients. For longer runs, use `npm run sim -- --edges`. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withEdges } from "../mutants/mutant.js";
-import type { Profile, Size } from "../profile.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withEdges } from "../mutants/mutant.ts";
+import type { Profile, Size } from "../profile.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(3, 45);
 const WAYS = [

@@ -1,10 +1,10 @@
 /** The edges and workers of a run. A process that ends is replaced under a new name, and a worker ends together with its node. */
-import type { Group } from "../nodes/group.js";
-import type { Life } from "../nodes/life.js";
-import type { MemberLife } from "../nodes/member-life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { EdgeLife } from "./edge-life.js";
+import type { Group } from "../nodes/group.ts";
+import type { Life } from "../nodes/life.ts";
+import type { MemberLife } from "../nodes/member-life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { EdgeLife } from "./edge-life.ts";
 
 export class Edges {
   /** The edges and workers whose process is running. */

@@ -2,10 +2,10 @@
  * The connection between an edge and its member, with TCP semantics: bytes arrive in order, in chunks of any size, and
  * wait while the network is partitioned or the reader is paused.
  */
-import type { FeedSocket } from "../../../src/replica/feed/link.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import type { FeedSocket } from "../../../src/replica/feed/link.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 type Events = Parameters<FeedSocket["listen"]>[0];
 type Process = Pick<Life, "id" | "scope">;

@@ -1,14 +1,14 @@
 /** Tests that the log damage that the simulator injects can always be distinguished from a torn write. */
 import { expect, test } from "vitest";
-import { END_MARK_NAME, encodeEndMark } from "../../../cluster/log/end-mark.js";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { entry } from "../../unit/contracts/log-store.contract.js";
-import { GROUP_DIRECTORY, LOG_DIRECTORY } from "../disks/file-stores.js";
-import { MountedDisk } from "../disks/sim-file-ports.js";
-import { SimFiles } from "../disks/sim-files.js";
-import { soundMount } from "../disks/sound-mount.js";
-import { Chance } from "../world/chance.js";
-import { damageSomewhere } from "./damage.js";
+import { END_MARK_NAME, encodeEndMark } from "../../../cluster/log/end-mark.ts";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { entry } from "../../unit/contracts/log-store.contract.ts";
+import { GROUP_DIRECTORY, LOG_DIRECTORY } from "../disks/file-stores.ts";
+import { MountedDisk } from "../disks/sim-file-ports.ts";
+import { SimFiles } from "../disks/sim-files.ts";
+import { soundMount } from "../disks/sound-mount.ts";
+import { Chance } from "../world/chance.ts";
+import { damageSomewhere } from "./damage.ts";
 
 const ENTRIES = 5;
 const SEEDS = 200;

@@ -4,13 +4,13 @@
  * The log has an "end mark", a small file that records how far the log is known to be complete. The log is never
  * damaged beyond that point, because a node could not tell such damage from a write that a crash interrupted.
  */
-import { decodeEndMark, END_MARK_NAME } from "../../../cluster/log/end-mark.js";
-import { FrameReader } from "../../../cluster/log/frame-reader.js";
-import { decodeHeader } from "../../../cluster/log/segment-header.js";
-import { LOG_DIRECTORY, MESSAGE_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disks/file-stores.js";
-import type { SimFile } from "../disks/sim-file.js";
-import type { SimFiles } from "../disks/sim-files.js";
-import type { Chance } from "../world/chance.js";
+import { decodeEndMark, END_MARK_NAME } from "../../../cluster/log/end-mark.ts";
+import { FrameReader } from "../../../cluster/log/frame-reader.ts";
+import { decodeHeader } from "../../../cluster/log/segment-header.ts";
+import { LOG_DIRECTORY, MESSAGE_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disks/file-stores.ts";
+import type { SimFile } from "../disks/sim-file.ts";
+import type { SimFiles } from "../disks/sim-files.ts";
+import type { Chance } from "../world/chance.ts";
 
 export interface Damage {
   readonly kind: "bit flipped" | "file cut short" | "file lost with its index" | "end of the log lost";

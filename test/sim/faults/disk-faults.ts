@@ -3,8 +3,8 @@
  * file descriptors, or take very long. The process may stop with `disk_failed` or `disk_full` only after such a fault.
  */
 
-import { systemError } from "../disks/sim-files.js";
-import type { Chance } from "../world/chance.js";
+import { systemError } from "../disks/sim-files.ts";
+import type { Chance } from "../world/chance.ts";
 
 export type DiskCall =
   "open" | "read" | "write" | "durable write" | "sync" | "truncate" | "list" | "name" | "sync directory";

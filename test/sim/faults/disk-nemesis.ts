@@ -4,11 +4,11 @@
  * corrupt.
  */
 
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
-import type { MembershipNemesis } from "./membership-nemesis.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
+import type { MembershipNemesis } from "./membership-nemesis.ts";
 
 /** The probability that corruption targets the leader, which is the source of snapshots. */
 const LEADER_CHANCE = 0.4;

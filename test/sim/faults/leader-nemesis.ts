@@ -3,10 +3,10 @@
  * have its entries, and the previous leader is then reconnected. This tests how Raft handles partly replicated entries
  * from older terms (Raft thesis 3.6.2, figure 3.7).
  */
-import type { NodeId } from "../../../cluster/base/types.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
 
 const FALLS_MAX = 6;
 /** The number of ticks to wait for a new leader before the series ends. */

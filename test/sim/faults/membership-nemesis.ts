@@ -3,16 +3,16 @@
  * Nodes marked for removal are removed one at a time, through any serving node, and only while enough voters remain.
  */
 
-import type { NodeId } from "../../../cluster/base/types.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import { isAlone } from "../profile.js";
-import { CopyNemesis } from "../replacement/copy-nemesis.js";
-import { ReplacementNemesis } from "../replacement/replacement-nemesis.js";
-import type { Chance } from "../world/chance.js";
-import { addressOf } from "../world/sim-network.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import { isAlone } from "../profile.ts";
+import { CopyNemesis } from "../replacement/copy-nemesis.ts";
+import { ReplacementNemesis } from "../replacement/replacement-nemesis.ts";
+import type { Chance } from "../world/chance.ts";
+import { addressOf } from "../world/sim-network.ts";
 
 /** The number of voters that must remain, unless the cluster was founded with fewer. */
 const VOTERS_MIN = 3;

@@ -1,19 +1,19 @@
 /** The main fault injector. It crashes, stops and pauses nodes, deletes their data, sets their clocks wrong, and disturbs the network. */
 
-import { BlackHoleNemesis } from "../black-holes/black-hole-nemesis.js";
-import type { History } from "../checkers/history.js";
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Loss, SimNode } from "../nodes/sim-node.js";
-import { isAlone, type Profile } from "../profile.js";
-import { breakClock } from "../time/bad-clock.js";
-import type { Chance } from "../world/chance.js";
-import type { SimNetwork } from "../world/sim-network.js";
-import type { World } from "../world/world.js";
-import { DiskNemesis } from "./disk-nemesis.js";
-import { LeaderNemesis } from "./leader-nemesis.js";
-import { MembershipNemesis } from "./membership-nemesis.js";
-import type { Strokes } from "./strokes.js";
+import { BlackHoleNemesis } from "../black-holes/black-hole-nemesis.ts";
+import type { History } from "../checkers/history.ts";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Loss, SimNode } from "../nodes/sim-node.ts";
+import { isAlone, type Profile } from "../profile.ts";
+import { breakClock } from "../time/bad-clock.ts";
+import type { Chance } from "../world/chance.ts";
+import type { SimNetwork } from "../world/sim-network.ts";
+import type { World } from "../world/world.ts";
+import { DiskNemesis } from "./disk-nemesis.ts";
+import { LeaderNemesis } from "./leader-nemesis.ts";
+import { MembershipNemesis } from "./membership-nemesis.ts";
+import type { Strokes } from "./strokes.ts";
 
 /** The longest election timeout, which is twice the configured election ticks. */
 const ELECTION_TICKS_MAX = 20;

@@ -2,7 +2,7 @@
  * Gives each injected fault (called a "stroke") a name and its own stream of random numbers. A fault can then be
  * skipped without changing the others, which is how runner/shrink.ts reduces a failing run to the faults that matter.
  */
-import type { Chance } from "../world/chance.js";
+import type { Chance } from "../world/chance.ts";
 
 export class Strokes {
   readonly #chance: Chance;

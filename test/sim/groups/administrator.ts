@@ -1,8 +1,8 @@
 /** A simulated administrator who creates the workers' users, and then takes their permissions away and gives them back. */
-import type { AccessChange } from "../../../src/base/access/model.js";
-import type { Chance } from "../world/chance.js";
-import type { Context } from "./observations.js";
-import { ROOTS, USERS } from "./plan.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import type { Chance } from "../world/chance.ts";
+import type { Context } from "./observations.ts";
+import { ROOTS, USERS } from "./plan.ts";
 
 const WIDE_GRANTS = USERS.map((to): AccessChange => ({ op: "grant", to, right: "read", filter: "#" }));
 

@@ -1,9 +1,9 @@
 /** Builds an operator's commands for a group. Those that need its number return `null` if the process does not list it. */
-import type { Command } from "../../../src/state-machine/command.js";
-import type { PutGroupCommand } from "../../../src/state-machine/shared-subscriptions/commands.js";
-import type { Life } from "../nodes/life.js";
-import { viewOf } from "./operator.js";
-import { filterOf, type GroupPlan } from "./plan.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { PutGroupCommand } from "../../../src/state-machine/shared-subscriptions/commands.ts";
+import type { Life } from "../nodes/life.ts";
+import { viewOf } from "./operator.ts";
+import { filterOf, type GroupPlan } from "./plan.ts";
 
 export function putGroup(plan: GroupPlan, seek: PutGroupCommand["seek"]): Command {
   const workers = plan.namedUser === undefined ? null : [plan.namedUser];

@@ -1,8 +1,8 @@
 /** Builds the conditions for runs that are about one rule: a single group, and only the given troubles and scenarios. */
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Conditions } from "../mutants/mutant.js";
-import { DAY_MS } from "../profile.js";
-import type { GroupPlan, Plan, WorkerPlan } from "./plan.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Conditions } from "../mutants/mutant.ts";
+import { DAY_MS } from "../profile.ts";
+import type { GroupPlan, Plan, WorkerPlan } from "./plan.ts";
 
 export interface OneGroup extends Partial<Pick<Plan, "troubles" | "scenarios">> {
   /** The most messages that the group queues in memory. */

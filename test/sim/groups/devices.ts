@@ -1,9 +1,9 @@
 /** The devices whose readings the groups process. They publish as an HTTP client does, singly or in bursts. */
-import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { contentTypeOf } from "../checkers/ledger.js";
-import type { Chance } from "../world/chance.js";
-import type { Context, Reading } from "./observations.js";
-import { topicsOf } from "./plan.js";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { contentTypeOf } from "../checkers/ledger.ts";
+import type { Chance } from "../world/chance.ts";
+import type { Context, Reading } from "./observations.ts";
+import { topicsOf } from "./plan.ts";
 
 const EXPIRY_MS = 300;
 /** The most poison readings of a fault phase. Each takes several restarts of a worker. */

@@ -1,9 +1,9 @@
 /** Simulation runs in which the workers of shared subscriptions crash and lose permissions. */
 
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(3, 100);
 

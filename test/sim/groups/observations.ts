@@ -1,7 +1,7 @@
 /** What the publisher, the workers and the operator of the groups have seen. The rules are checked against this alone. */
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { GroupPlan, Plan, WorkerPlan } from "./plan.js";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { GroupPlan, Plan, WorkerPlan } from "./plan.ts";
 
 /** A published message. A `poison` one crashes any worker, and an MQTT 5 worker rejects an `invalid` one, until their bug is fixed. */
 export interface Reading {

@@ -1,14 +1,14 @@
 /** A simulated operator who keeps looking at the groups' counts, their workers and their dead letters, at any process. */
-import { JangadaError } from "../../../src/base/errors.js";
-import { messageAt } from "../../../src/services/find-message.js";
-import { traceShared } from "../../../src/services/trace/shared-trace.js";
-import { sourceFor } from "../../../src/services/trace/trace.js";
-import type { SharedGroupView } from "../../../src/state-machine/shared-subscriptions/group-view.js";
-import type { Life } from "../nodes/life.js";
-import { Crashed } from "../world/world.js";
-import { type Context, type GroupLog, NO_COUNTS, type Reading } from "./observations.js";
-import { filterOf, type GroupPlan, nameOf } from "./plan.js";
-import type { Worker } from "./worker.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { messageAt } from "../../../src/services/find-message.ts";
+import { traceShared } from "../../../src/services/trace/shared-trace.ts";
+import { sourceFor } from "../../../src/services/trace/trace.ts";
+import type { SharedGroupView } from "../../../src/state-machine/shared-subscriptions/group-view.ts";
+import type { Life } from "../nodes/life.ts";
+import { Crashed } from "../world/world.ts";
+import { type Context, type GroupLog, NO_COUNTS, type Reading } from "./observations.ts";
+import { filterOf, type GroupPlan, nameOf } from "./plan.ts";
+import type { Worker } from "./worker.ts";
 
 const LOOK_MS = 100;
 const LETTERS = "$dead/$share/";

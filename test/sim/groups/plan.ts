@@ -1,6 +1,6 @@
 /** Draws the groups, the workers and the troubles of a run in the mode `groups`. A *group* is one shared subscription. */
-import { DAY_MS, PLENTY, type Profile } from "../profile.js";
-import type { Chance } from "../world/chance.js";
+import { DAY_MS, PLENTY, type Profile } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** What can go wrong during the fault phase, besides the faults of the nodes and their links. */
 const TROUBLES = [

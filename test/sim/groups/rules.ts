@@ -4,8 +4,8 @@
  *
  * A client learns of events later than the cluster, so each check accepts whatever the cluster may have known.
  */
-import type { Connection, Context, DeadLetter, Delivery, GroupLog, Reading } from "./observations.js";
-import { nameOf } from "./plan.js";
+import type { Connection, Context, DeadLetter, Delivery, GroupLog, Reading } from "./observations.ts";
+import { nameOf } from "./plan.ts";
 
 /** The number of disconnects at which a message must have been alone in flight before it becomes a dead letter. */
 const DISCONNECTS = 3;

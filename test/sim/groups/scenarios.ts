@@ -2,12 +2,12 @@
  * Scenarios that follow the fault phase. Each begins with idle groups and a healthy cluster, so it can demand more than
  * the general checks: exact counts, a limit on crashes, and no dead letter at all.
  */
-import { mayTrim } from "../profile.js";
-import { deleteGroup, putGroup, steerLetters } from "./commands.js";
-import type { GroupLog, Reading } from "./observations.js";
-import { type GroupPlan, nameOf, type Scenario } from "./plan.js";
-import { describeMissing, type Stage } from "./stage.js";
-import { Worker } from "./worker.js";
+import { mayTrim } from "../profile.ts";
+import { deleteGroup, putGroup, steerLetters } from "./commands.ts";
+import type { GroupLog, Reading } from "./observations.ts";
+import { type GroupPlan, nameOf, type Scenario } from "./plan.ts";
+import { describeMissing, type Stage } from "./stage.ts";
+import { Worker } from "./worker.ts";
 
 /** The most worker restarts that one bad message may cause. */
 const CRASHES_MAX = 5;

@@ -1,13 +1,13 @@
 /** The clients of the mode `groups`, and the steps that the phases after the faults take with them. */
-import type { Command } from "../../../src/state-machine/command.js";
-import type { Life } from "../nodes/life.js";
-import type { World } from "../world/world.js";
-import { Devices } from "./devices.js";
-import type { Context, GroupLog, Reading } from "./observations.js";
-import { Operator } from "./operator.js";
-import { nameOf, topicsOf } from "./plan.js";
-import { GroupRules } from "./rules.js";
-import { Worker } from "./worker.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { Life } from "../nodes/life.ts";
+import type { World } from "../world/world.ts";
+import { Devices } from "./devices.ts";
+import type { Context, GroupLog, Reading } from "./observations.ts";
+import { Operator } from "./operator.ts";
+import { nameOf, topicsOf } from "./plan.ts";
+import { GroupRules } from "./rules.ts";
+import { Worker } from "./worker.ts";
 
 /** How long a step may take. A backlog of suspects takes the longest, because each is sent alone. */
 const PATIENCE_MS = 40_000;

@@ -4,9 +4,9 @@
  */
 
 import { expect, test } from "vitest";
-import { SLICE_TIMEOUT_MS } from "../runner/slice.js";
-import { run } from "../simulation.js";
-import { type OneGroup, oneGroup } from "./conditions.js";
+import { SLICE_TIMEOUT_MS } from "../runner/slice.ts";
+import { run } from "../simulation.ts";
+import { type OneGroup, oneGroup } from "./conditions.ts";
 
 const LOST = /does not deliver \d+ messages|shows 0 dropped, after/;
 const SEEDS_MAX = 10;

@@ -3,11 +3,11 @@
  * It crashes on poison, and a supervisor restarts it. It checks that it gets only what its user may read.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Chance } from "../world/chance.js";
-import type { Connection, Context, Delivery, Reading } from "./observations.js";
-import { admits, type GroupPlan, nameOf, type WorkerPlan } from "./plan.js";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Chance } from "../world/chance.ts";
+import type { Connection, Context, Delivery, Reading } from "./observations.ts";
+import { admits, type GroupPlan, nameOf, type WorkerPlan } from "./plan.ts";
 
 const PATIENCE_MS = 3_000;
 const NEVER_EXPIRES = 0xffff_ffff;

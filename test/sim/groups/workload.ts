@@ -2,17 +2,17 @@
  * The workload of the mode `groups`. Devices publish, workers crash and permissions change during the fault phase.
  * Afterwards the groups must finish first what their workers may read, and then everything.
  */
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Group } from "../nodes/group.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { Administrator, CREATE_USERS } from "./administrator.js";
-import { putGroup, steerLetters } from "./commands.js";
-import { type GroupLog, Observations } from "./observations.js";
-import { linked, nameOf, planOf } from "./plan.js";
-import { SCENARIO_STEPS } from "./scenarios.js";
-import { isTrickle, Stage, TRICKLE } from "./stage.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Group } from "../nodes/group.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { Administrator, CREATE_USERS } from "./administrator.ts";
+import { putGroup, steerLetters } from "./commands.ts";
+import { type GroupLog, Observations } from "./observations.ts";
+import { linked, nameOf, planOf } from "./plan.ts";
+import { SCENARIO_STEPS } from "./scenarios.ts";
+import { isTrickle, Stage, TRICKLE } from "./stage.ts";
 
 const UPGRADE_STEP_MS = 100;
 

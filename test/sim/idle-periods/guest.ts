@@ -1,10 +1,10 @@
 /** An MQTT client for one connection, which a scenario drives packet by packet. It records what it receives. */
 import type { IConnectPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { contentTypeOf, idOf } from "../checkers/ledger.js";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Chance } from "../world/chance.js";
-import type { World } from "../world/world.js";
+import { contentTypeOf, idOf } from "../checkers/ledger.ts";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Chance } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
 
 const PATIENCE_MS = 10_000;
 

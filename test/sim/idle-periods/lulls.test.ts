@@ -1,9 +1,9 @@
 /** Simulation runs with idle periods, each followed by one fault. In `npm run sim`, 40% of the long runs have such periods. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withLulls } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withLulls } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(2, 30);
 const WAYS = [

@@ -6,20 +6,20 @@
  * injected. Some clients move to another process, and the others wait until their own has recovered.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { SimScheduler } from "../delays/sim-scheduler.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Mover } from "../order/mover.js";
-import { publishOf, type Writer } from "../order/writer.js";
-import { breakClock } from "../time/bad-clock.js";
-import type { Chance } from "../world/chance.js";
-import { wrongClock } from "../world/sim-clock.js";
-import { Guest } from "./guest.js";
-import { type Stage, strike } from "./mishaps.js";
-import { SLEEP_MS_MAX, Sleepers } from "./sleepers.js";
-import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { SimScheduler } from "../delays/sim-scheduler.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Mover } from "../order/mover.ts";
+import { publishOf, type Writer } from "../order/writer.ts";
+import { breakClock } from "../time/bad-clock.ts";
+import type { Chance } from "../world/chance.ts";
+import { wrongClock } from "../world/sim-clock.ts";
+import { Guest } from "./guest.ts";
+import { type Stage, strike } from "./mishaps.ts";
+import { SLEEP_MS_MAX, Sleepers } from "./sleepers.ts";
+import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.ts";
 
 /** After a fault, every process serves again within this time. */
 const RECOVERY_MS = 15_000;

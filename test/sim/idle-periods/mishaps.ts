@@ -1,10 +1,10 @@
 /** Injects the one fault that ends an idle period. Such a fault may last longer than every timeout, or may not be noticed at all. */
 
-import type { Edges } from "../edges/edges.js";
-import type { Group } from "../nodes/group.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import type { Edges } from "../edges/edges.ts";
+import type { Group } from "../nodes/group.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export const MISHAPS = ["none", "restart", "outage", "cut", "one-way cut", "freeze"] as const;
 export type Mishap = (typeof MISHAPS)[number];

@@ -1,13 +1,13 @@
 /** Simulated clients that start timers before an idle period: expiries, delays and grace periods. `TimeBook` checks that none ends early. */
-import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import type { Hold } from "../../../src/services/presences.js";
-import { DELAYED } from "../delays/delay-book.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { ONLINE } from "../presence/presence-book.js";
-import { PRECISION_MS } from "../time/time-book.js";
-import type { Chance } from "../world/chance.js";
-import { Guest } from "./guest.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
+import type { Hold } from "../../../src/services/presences.ts";
+import { DELAYED } from "../delays/delay-book.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { ONLINE } from "../presence/presence-book.ts";
+import { PRECISION_MS } from "../time/time-book.ts";
+import type { Chance } from "../world/chance.ts";
+import { Guest } from "./guest.ts";
 
 const SECONDS = [2, 3, 12, 25];
 export const SLEEP_MS_MAX = 1_000 * Math.max(...SECONDS);

@@ -2,14 +2,14 @@
  * Three clients that wait at one process during a fault: a job worker, an MQTT subscriber and an event stream. Soon
  * after the recovery, each must be served or disconnected. None may be left waiting at a process that looks healthy.
  */
-import type { Command } from "../../../src/state-machine/command.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { identityOf } from "../checkers/ledger.js";
-import { putOf } from "../consumers/sim-operator.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { Guest } from "./guest.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { identityOf } from "../checkers/ledger.ts";
+import { putOf } from "../consumers/sim-operator.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { Guest } from "./guest.ts";
 
 export const JOBS = "lull/jobs";
 /** The name of the consumer that the waiting job worker pulls from. The other job workers ignore this consumer. */

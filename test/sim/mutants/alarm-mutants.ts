@@ -1,6 +1,6 @@
 /** Deliberate bugs in alarms, each of which the simulator must detect. */
-import type { Profile } from "../profile.js";
-import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./mutant.js";
+import type { Profile } from "../profile.ts";
+import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./mutant.ts";
 
 const FEATURE = "dist/src/state-machine/alarms";
 const UNDUE = /alarms: .* is due/;

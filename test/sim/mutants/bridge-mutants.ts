@@ -1,5 +1,5 @@
 /** Deliberate bugs in bridges, each of which the simulator must detect. */
-import { bridging, edit, type Mutant } from "./mutant.js";
+import { bridging, edit, type Mutant } from "./mutant.ts";
 
 const BRIDGE = "dist/src/services/consumers/bridge";
 const OF_ONE_NODE = { nodes: 1, conditions: bridging() } as const;

@@ -9,9 +9,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import type { Edit, Mutant } from "./mutant.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import type { Edit, Mutant } from "./mutant.ts";
 
 /** The npm scope of the consensus engine, which is the only dependency that a planted bug may change. */
 const SCOPE = "@coaty";

@@ -1,6 +1,6 @@
 /** Deliberate bugs in the default retention limits and in full backlogs. The simulator must detect each. */
-import { defaultRetention, type Profile } from "../profile.js";
-import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
+import { defaultRetention, type Profile } from "../profile.ts";
+import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
 const SIZE_LIMIT = "dist/src/services/retention/size-limit.js";
 

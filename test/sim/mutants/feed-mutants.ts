@@ -1,5 +1,5 @@
 /** Deliberate bugs in the feed from members to their edges, each of which the simulator must detect. */
-import { edit, type Mutant, withEdges } from "./mutant.js";
+import { edit, type Mutant, withEdges } from "./mutant.ts";
 
 const FEED_OF_ONE = "dist/src/replica/feed/feed.js";
 const UPLINK = "dist/src/replica/feed/uplink.js";

@@ -1,6 +1,6 @@
 /** Deliberate bugs in the backlog, the permissions and the dead letters of shared subscriptions. The mode `groups` must detect each. */
-import { oneGroup } from "../groups/conditions.js";
-import { edit, type Mutant } from "./mutant.js";
+import { oneGroup } from "../groups/conditions.ts";
+import { edit, type Mutant } from "./mutant.ts";
 
 const SHARES = "dist/src/state-machine/shared-subscriptions";
 const DELIVERY = "dist/src/protocols/mqtt/delivery";

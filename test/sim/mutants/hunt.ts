@@ -3,10 +3,10 @@
  * found only if the failure is the expected one, and the same seed passes without the bug.
  */
 import { join } from "node:path";
-import { repositoryRoot } from "../../../load/lib/paths.js";
-import { Worker } from "../runner/crew.js";
-import type { Assignment } from "../runner/worker.js";
-import type { Mutant } from "./mutant.js";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
+import { Worker } from "../runner/crew.ts";
+import type { Assignment } from "../runner/worker.ts";
+import type { Mutant } from "./mutant.ts";
 
 /** The bug to search for. It is planted either in a simulated store or in a changed copy of the program. */
 export interface Quarry extends Pick<Mutant, "nodes" | "conditions" | "shows"> {

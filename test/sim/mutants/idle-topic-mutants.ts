@@ -1,6 +1,6 @@
 /** Deliberate bugs in the eviction of idle topics, each of which the simulator must detect. */
-import type { Profile } from "../profile.js";
-import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
+import type { Profile } from "../profile.ts";
+import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
 const ORDER = "dist/src/replica/eviction/eviction-order.js";
 const PROTECTIONS = "dist/src/state-machine/topics/rules/eviction.js";

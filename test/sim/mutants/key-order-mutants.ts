@@ -1,5 +1,5 @@
 /** Deliberate bugs in ordered shared subscriptions, each of which the simulator must detect. */
-import { type Conditions, edit, type Mutant, SHARE_MEMBERS, withEdges } from "./mutant.js";
+import { type Conditions, edit, type Mutant, SHARE_MEMBERS, withEdges } from "./mutant.ts";
 
 const SHARES = "dist/src/state-machine/shared-subscriptions";
 const WORKERS = { members: 4, ordersShare: true, hasOldBuilds: false } as const;

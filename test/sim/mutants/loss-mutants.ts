@@ -1,6 +1,6 @@
 /** Deliberate bugs in retention that remove messages which should have been kept. The simulator must detect each. */
-import type { Profile } from "../profile.js";
-import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
+import type { Profile } from "../profile.ts";
+import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
 const EVICTION = "dist/src/store/retention/eviction.js";
 const UNFAIR = /its topic has a size of/;

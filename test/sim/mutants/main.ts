@@ -6,13 +6,13 @@
  * built program. With `--check`, it does nothing else. It exits with 1 if a text does not match or a bug is not found.
  */
 import { availableParallelism } from "node:os";
-import { Options } from "../../../load/lib/options.js";
-import { runMain } from "../../../load/lib/support.js";
-import { changedProgram, mismatches } from "./changed-program.js";
-import { type Finding, hunt } from "./hunt.js";
-import type { Mutant } from "./mutant.js";
-import { MUTANTS } from "./mutants.js";
-import { PLANTS, type Plant } from "./plants.js";
+import { Options } from "../../../load/lib/options.ts";
+import { runMain } from "../../../load/lib/support.ts";
+import { changedProgram, mismatches } from "./changed-program.ts";
+import { type Finding, hunt } from "./hunt.ts";
+import type { Mutant } from "./mutant.ts";
+import { MUTANTS } from "./mutants.ts";
+import { PLANTS, type Plant } from "./plants.ts";
 
 /** The default limit on seeds for each bug. It is generous, because any product change alters which seed shows a bug. */
 const SEEDS_MAX = 400;

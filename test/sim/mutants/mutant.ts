@@ -3,9 +3,9 @@
  * edits, and the violation that the simulator must report. Each search text must occur exactly once, so that a code
  * change cannot silently disable a mutant.
  */
-import { MISHAPS } from "../idle-periods/mishaps.js";
-import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.js";
-import type { RunOptions } from "../simulation.js";
+import { MISHAPS } from "../idle-periods/mishaps.ts";
+import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.ts";
+import type { RunOptions } from "../simulation.ts";
 
 export interface Edit {
   /** The path of the file to edit. It is in `dist/`, or in `node_modules/` for the consensus engine. */

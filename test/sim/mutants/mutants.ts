@@ -1,14 +1,14 @@
 /** The list of deliberate bugs ("mutants") that are added by editing the built program. The simulator must detect each. */
 
-import { ALARMS } from "./alarm-mutants.js";
-import { BRIDGES } from "./bridge-mutants.js";
-import { COPIES } from "./copy-mutants.js";
-import { DEFAULT_LIMITS } from "./default-limit-mutants.js";
-import { FEED } from "./feed-mutants.js";
-import { GROUPS } from "./group-mutants.js";
-import { IDLE_TOPICS } from "./idle-topic-mutants.js";
-import { KEY_ORDER } from "./key-order-mutants.js";
-import { LOSSES } from "./loss-mutants.js";
+import { ALARMS } from "./alarm-mutants.ts";
+import { BRIDGES } from "./bridge-mutants.ts";
+import { COPIES } from "./copy-mutants.ts";
+import { DEFAULT_LIMITS } from "./default-limit-mutants.ts";
+import { FEED } from "./feed-mutants.ts";
+import { GROUPS } from "./group-mutants.ts";
+import { IDLE_TOPICS } from "./idle-topic-mutants.ts";
+import { KEY_ORDER } from "./key-order-mutants.ts";
+import { LOSSES } from "./loss-mutants.ts";
 import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
@@ -23,17 +23,17 @@ import {
   ROAMERS,
   SHARE_MEMBERS,
   USERS,
-} from "./mutant.js";
-import { POWER_CUTS } from "./power-cut-mutants.js";
-import { PRESENCE } from "./presence-mutants.js";
-import { PROMISES } from "./promise-mutants.js";
-import { REPLACEMENTS } from "./replacement-mutants.js";
-import { REQUESTS } from "./request-mutants.js";
-import { RETENTION } from "./retention-mutants.js";
-import { STALLED_LEADERS } from "./stalled-leader-mutants.js";
-import { TRACES } from "./trace-mutants.js";
-import { TRANSACTIONS } from "./transaction-mutants.js";
-import { WORK } from "./work-mutants.js";
+} from "./mutant.ts";
+import { POWER_CUTS } from "./power-cut-mutants.ts";
+import { PRESENCE } from "./presence-mutants.ts";
+import { PROMISES } from "./promise-mutants.ts";
+import { REPLACEMENTS } from "./replacement-mutants.ts";
+import { REQUESTS } from "./request-mutants.ts";
+import { RETENTION } from "./retention-mutants.ts";
+import { STALLED_LEADERS } from "./stalled-leader-mutants.ts";
+import { TRACES } from "./trace-mutants.ts";
+import { TRANSACTIONS } from "./transaction-mutants.ts";
+import { WORK } from "./work-mutants.ts";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
 const LOOP = "dist/cluster/ready-loop.js";

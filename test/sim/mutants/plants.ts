@@ -1,13 +1,13 @@
 /** Stores with deliberate bugs, such as a log that does not sync. `npm run campaign mutants` checks that the simulator detects each. */
-import type { SnapshotMeta } from "../../../cluster/base/types.js";
-import type { LogAppend } from "../../../cluster/log/log-store.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import type { StateStoreChange } from "../../../src/store/state/state-store.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { type Seams, SOUND } from "../disks/seams.js";
-import type { SimDisk } from "../disks/sim-disk.js";
-import { SimMessageStore, SimStateStore } from "../disks/sim-stores.js";
-import type { Size } from "../profile.js";
+import type { SnapshotMeta } from "../../../cluster/base/types.ts";
+import type { LogAppend } from "../../../cluster/log/log-store.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import type { StateStoreChange } from "../../../src/store/state/state-store.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
+import { type Seams, SOUND } from "../disks/seams.ts";
+import type { SimDisk } from "../disks/sim-disk.ts";
+import { SimMessageStore, SimStateStore } from "../disks/sim-stores.ts";
+import type { Size } from "../profile.ts";
 
 export interface Plant {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Deliberate bugs in `--durability acked` and in its recovery after a power cut. The simulator must detect each. */
-import { edit, type Mutant } from "./mutant.js";
+import { edit, type Mutant } from "./mutant.ts";
 
 const DEFERRABLE = "dist/src/replica/durability/deferrable.js";
 const MACHINE = "dist/src/state-machine";

@@ -1,5 +1,5 @@
 /** Deliberate bugs in presence tracking and in the `$clients/` announcements, each of which the simulator must detect. */
-import { edit, type Mutant, withTabs } from "./mutant.js";
+import { edit, type Mutant, withTabs } from "./mutant.ts";
 
 const MACHINE = "dist/src/state-machine";
 const TABLE = `${MACHINE}/presence/presences.js`;

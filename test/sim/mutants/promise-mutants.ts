@@ -1,6 +1,6 @@
 /** Deliberate bugs that reorder writes, make the cluster's time wrong, or leave clients waiting. The simulator must detect each. */
-import type { Profile } from "../profile.js";
-import { type Conditions, edit, type Mutant, withLulls } from "./mutant.js";
+import type { Profile } from "../profile.ts";
+import { type Conditions, edit, type Mutant, withLulls } from "./mutant.ts";
 
 const MACHINE = "dist/src/state-machine";
 const CLOCK = "dist/src/commands/log-clock.js";

@@ -1,5 +1,5 @@
 /** Deliberate bugs in the automatic replacement of members, each of which the simulator must detect. */
-import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.js";
+import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.ts";
 
 const EMPTY_NODE = "dist/src/node/empty-node.js";
 const ONE_DIRECTORY = "ARCHITECTURE: a node id belongs to one data directory";

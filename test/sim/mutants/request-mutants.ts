@@ -1,5 +1,5 @@
 /** Deliberate bugs in request-reply, each of which the simulator must detect. */
-import { calling, edit, type Mutant } from "./mutant.js";
+import { calling, edit, type Mutant } from "./mutant.ts";
 
 const SERVICE = "dist/src/services/requests/requests.js";
 const OWN_REPLY = "a request gets its own reply";

@@ -1,5 +1,5 @@
 /** Deliberate bugs in retention rules, each of which the simulator must detect. */
-import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.js";
+import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.ts";
 
 const FEATURE = "dist/src/state-machine/retention";
 const STORE = "dist/src/store";

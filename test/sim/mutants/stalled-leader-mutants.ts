@@ -1,5 +1,5 @@
 /** Deliberate bugs in the replacement of a leader that cannot commit, each of which the simulator must detect. */
-import { type Conditions, edit, type Mutant } from "./mutant.js";
+import { type Conditions, edit, type Mutant } from "./mutant.ts";
 
 const STALLED_LEADER = "dist/cluster/stalled-leader.js";
 const RULE = "ARCHITECTURE: a leader is judged by its commits";

@@ -1,6 +1,6 @@
 /** Deliberate bugs that make a trace claim too much. The simulator must detect each. */
-import { PLENTY, type Profile } from "../profile.js";
-import { type Conditions, edit, type Mutant, SMALL_FILES } from "./mutant.js";
+import { PLENTY, type Profile } from "../profile.ts";
+import { type Conditions, edit, type Mutant, SMALL_FILES } from "./mutant.ts";
 
 const RULE = "docs/internals/delivery.md: a trace claims only what the state proves";
 const NOT_ACKNOWLEDGED = /which never acknowledged it/;

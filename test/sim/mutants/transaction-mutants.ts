@@ -1,5 +1,5 @@
 /** Deliberate bugs in transactions, each of which the simulator must detect. */
-import { consuming, edit, type Mutant } from "./mutant.js";
+import { consuming, edit, type Mutant } from "./mutant.ts";
 
 const RULES = "dist/src/state-machine/transactions/rules";
 

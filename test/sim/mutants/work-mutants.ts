@@ -1,5 +1,5 @@
 /** Deliberate bugs in consumers, webhooks, delayed publishes and schedules, each of which the simulator must detect. */
-import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.js";
+import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.ts";
 
 const MACHINE = "dist/src/state-machine";
 const SERVICE = "dist/src/services/consumers";

@@ -1,9 +1,9 @@
 /** All nodes of a run, including those that are joining or were removed. It also tracks which nodes currently serve clients. */
-import type { RaftNode } from "../../../cluster/node.js";
-import type { Chance } from "../world/chance.js";
-import type { MemberLife } from "./member-life.js";
-import type { Setting } from "./setting.js";
-import { SimNode, type SimNodeOptions } from "./sim-node.js";
+import type { RaftNode } from "../../../cluster/node.ts";
+import type { Chance } from "../world/chance.ts";
+import type { MemberLife } from "./member-life.ts";
+import type { Setting } from "./setting.ts";
+import { SimNode, type SimNodeOptions } from "./sim-node.ts";
 
 /** The largest number of node ids that one run may use. */
 const IDS_MAX = 8;

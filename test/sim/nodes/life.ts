@@ -1,19 +1,19 @@
 /** A `Life` is one process of a member, edge or worker, from its start to its exit. Anything that it does after its exit is ignored. */
 import type { Duplex } from "node:stream";
-import type { Identity } from "../../../src/base/access/model.js";
-import type { Serving } from "../../../src/node/serving.js";
-import type { Replica } from "../../../src/replica/applying/replica.js";
-import type { ClusterControl } from "../../../src/replica/cluster-control.js";
-import type { LocalBroker } from "../../../src/replica/local-broker.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
-import type { ConsumerPort } from "../../../src/services/consumers/consumers.js";
-import type { PresenceService } from "../../../src/services/presences.js";
-import type { Requests } from "../../../src/services/requests/requests.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { MessageStore } from "../../../src/store/message-store.js";
-import type { Scope } from "../world/event-queue.js";
-import { Crashed } from "../world/world.js";
-import type { Setting } from "./setting.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import type { Serving } from "../../../src/node/serving.ts";
+import type { Replica } from "../../../src/replica/applying/replica.ts";
+import type { ClusterControl } from "../../../src/replica/cluster-control.ts";
+import type { LocalBroker } from "../../../src/replica/local-broker.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
+import type { ConsumerPort } from "../../../src/services/consumers/consumers.ts";
+import type { PresenceService } from "../../../src/services/presences.ts";
+import type { Requests } from "../../../src/services/requests/requests.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { MessageStore } from "../../../src/store/message-store.ts";
+import type { Scope } from "../world/event-queue.ts";
+import { Crashed } from "../world/world.ts";
+import type { Setting } from "./setting.ts";
 
 export interface Life {
   readonly id: string;

@@ -1,20 +1,20 @@
 /** Defines `Setting`, which all simulated nodes of a run share, and `Host`, which a simulated node passes to each of its processes. */
-import type { CrashPoint } from "../../../cluster/ready-loop.js";
-import type { Random } from "../../../src/base/runtime/random.js";
-import type { CorePorts } from "../../../src/node/ports.js";
-import type { JoinTicket, NewMember } from "../../../src/replica/cluster-control.js";
-import type { OtherBroker } from "../bridge/other-broker.js";
-import type { History } from "../checkers/history.js";
-import type { Ledger } from "../checkers/ledger.js";
-import type { SimEndpoint } from "../consumers/sim-endpoint.js";
-import type { Seams } from "../disks/seams.js";
-import type { SimDisk } from "../disks/sim-disk.js";
-import type { Strokes } from "../faults/strokes.js";
-import type { Profile } from "../profile.js";
-import type { Scope } from "../world/event-queue.js";
-import type { SimClock } from "../world/sim-clock.js";
-import type { SimNetwork } from "../world/sim-network.js";
-import type { World } from "../world/world.js";
+import type { CrashPoint } from "../../../cluster/ready-loop.ts";
+import type { Random } from "../../../src/base/runtime/random.ts";
+import type { CorePorts } from "../../../src/node/ports.ts";
+import type { JoinTicket, NewMember } from "../../../src/replica/cluster-control.ts";
+import type { OtherBroker } from "../bridge/other-broker.ts";
+import type { History } from "../checkers/history.ts";
+import type { Ledger } from "../checkers/ledger.ts";
+import type { SimEndpoint } from "../consumers/sim-endpoint.ts";
+import type { Seams } from "../disks/seams.ts";
+import type { SimDisk } from "../disks/sim-disk.ts";
+import type { Strokes } from "../faults/strokes.ts";
+import type { Profile } from "../profile.ts";
+import type { Scope } from "../world/event-queue.ts";
+import type { SimClock } from "../world/sim-clock.ts";
+import type { SimNetwork } from "../world/sim-network.ts";
+import type { World } from "../world/world.ts";
 
 /** The context that all processes of a run share. */
 export interface Setting {

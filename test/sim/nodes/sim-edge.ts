@@ -1,21 +1,21 @@
 /** Runs the product's MQTT server for a simulated process. It opens no port; simulated clients connect through in-memory streams. */
 
 import assert from "node:assert";
-import type { Identity } from "../../../src/base/access/model.js";
-import type { Clock } from "../../../src/base/runtime/clock.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../../src/base/runtime/metrics.js";
-import type { Random } from "../../../src/base/runtime/random.js";
-import { createMqttServer, type MqttServer } from "../../../src/protocols/mqtt/server.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import type { NodeBroker } from "../../../src/replica/broker.js";
-import type { PresenceService } from "../../../src/services/presences.js";
-import type { Authenticator } from "../../../src/services/security/credentials.js";
-import { Gate } from "../../../src/services/security/gate.js";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import { buffersOf } from "../../support/buffers.js";
-import { simLogin } from "../access/sim-logins.js";
-import type { Host } from "./setting.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import type { Clock } from "../../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../../src/base/runtime/metrics.ts";
+import type { Random } from "../../../src/base/runtime/random.ts";
+import { createMqttServer, type MqttServer } from "../../../src/protocols/mqtt/server.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import type { NodeBroker } from "../../../src/replica/broker.ts";
+import type { PresenceService } from "../../../src/services/presences.ts";
+import type { Authenticator } from "../../../src/services/security/credentials.ts";
+import { Gate } from "../../../src/services/security/gate.ts";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { simLogin } from "../access/sim-logins.ts";
+import type { Host } from "./setting.ts";
 
 const UNCOUNTED = { inc: () => undefined, total: 0 };
 const SILENT_EDGE: ProtocolMetrics = {

@@ -1,27 +1,27 @@
 /** A simulated node. It keeps its disk across restarts, and starts a new process (`MemberLife`) for each, until the node is removed. */
 
-import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.js";
-import type { Clock } from "../../../src/base/runtime/clock.js";
-import type { ClusterControl, JoinTicket, NewMember } from "../../../src/replica/cluster-control.js";
+import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.ts";
+import type { Clock } from "../../../src/base/runtime/clock.ts";
+import type { ClusterControl, JoinTicket, NewMember } from "../../../src/replica/cluster-control.ts";
 import {
   NEWEST_CLUSTER_VERSION,
   OLDEST_SERVING_VERSION,
-} from "../../../src/state-machine/cluster-version.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { inspect } from "../checkers/inspect.js";
-import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "../disks/file-stores.js";
-import { emptyImages, type Images, SimDisk, tagOf } from "../disks/sim-disk.js";
-import { SimSpace } from "../disks/sim-space.js";
-import { type Damage, damageSomewhere, isPacked } from "../faults/damage.js";
-import { codeOf, DiskFaults } from "../faults/disk-faults.js";
-import type { FaultKind } from "../faults/fault-kind.js";
-import { DirectoryCopies } from "../replacement/directory-copies.js";
-import type { Chance } from "../world/chance.js";
-import { Scope } from "../world/event-queue.js";
-import { SimClock } from "../world/sim-clock.js";
-import { Crashed } from "../world/world.js";
-import { MemberLife } from "./member-life.js";
-import type { Arrival, Host, Setting } from "./setting.js";
+} from "../../../src/state-machine/cluster-version.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { inspect } from "../checkers/inspect.ts";
+import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "../disks/file-stores.ts";
+import { emptyImages, type Images, SimDisk, tagOf } from "../disks/sim-disk.ts";
+import { SimSpace } from "../disks/sim-space.ts";
+import { type Damage, damageSomewhere, isPacked } from "../faults/damage.ts";
+import { codeOf, DiskFaults } from "../faults/disk-faults.ts";
+import type { FaultKind } from "../faults/fault-kind.ts";
+import { DirectoryCopies } from "../replacement/directory-copies.ts";
+import type { Chance } from "../world/chance.ts";
+import { Scope } from "../world/event-queue.ts";
+import { SimClock } from "../world/sim-clock.ts";
+import { Crashed } from "../world/world.ts";
+import { MemberLife } from "./member-life.ts";
+import type { Arrival, Host, Setting } from "./setting.ts";
 
 /** The error codes with which a node reports corrupt data. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;

@@ -1,15 +1,15 @@
 /** Builds what a simulated process uses in place of the real clock, randomness, disk and network (see src/node/ports.ts). */
 
-import { JangadaError } from "../../../src/base/errors.js";
-import type { Logger } from "../../../src/base/runtime/logger.js";
-import { StallSensor } from "../../../src/base/runtime/stall-sensor.js";
-import { Lifecycle } from "../../../src/node/lifecycle.js";
-import type { PeerGate, PeerNetwork } from "../../../src/node/peers.js";
-import type { CorePorts, ServingPorts } from "../../../src/node/ports.js";
-import type { Storage, StorageSpace } from "../../../src/replica/storage.js";
-import { PLENTY, type Profile, topicsMaxOf } from "../profile.js";
-import { addressOf } from "../world/sim-network.js";
-import type { Host } from "./setting.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import type { Logger } from "../../../src/base/runtime/logger.ts";
+import { StallSensor } from "../../../src/base/runtime/stall-sensor.ts";
+import { Lifecycle } from "../../../src/node/lifecycle.ts";
+import type { PeerGate, PeerNetwork } from "../../../src/node/peers.ts";
+import type { CorePorts, ServingPorts } from "../../../src/node/ports.ts";
+import type { Storage, StorageSpace } from "../../../src/replica/storage.ts";
+import { PLENTY, type Profile, topicsMaxOf } from "../profile.ts";
+import { addressOf } from "../world/sim-network.ts";
+import type { Host } from "./setting.ts";
 
 const ELECTION_TICKS = 10;
 /** The shortest heartbeat interval for edges. The leader checks edges every 250 ms, and three heartbeats must take longer than that. */

@@ -4,12 +4,12 @@
  * `OrderBook` checks that they do not break the order.
  */
 import type { IConnackPacket, Packet } from "mqtt-packet";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import { type Level, MqttConnection } from "../clients/mqtt-client.js";
-import { Outbox } from "../clients/outbox.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import { type Level, MqttConnection } from "../clients/mqtt-client.ts";
+import { Outbox } from "../clients/outbox.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export class Mover {
   readonly name: string;

@@ -4,13 +4,13 @@
  * stay in order across reconnections, no write may be applied after its deadline, and an old CONNECT must not take over
  * a session from a newer one.
  */
-import type { Envelope } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { identityOf, isDeadLetter, isFromBridge } from "../checkers/ledger.js";
-import type { MqttConnection } from "../clients/mqtt-client.js";
-import type { World } from "../world/world.js";
-import type { Proposal } from "./proposals.js";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { identityOf, isDeadLetter, isFromBridge } from "../checkers/ledger.ts";
+import type { MqttConnection } from "../clients/mqtt-client.ts";
+import type { World } from "../world/world.ts";
+import type { Proposal } from "./proposals.ts";
 
 /** Two CONNECTs that arrive at least this far apart must be applied in that order. Closer ones may be applied in either order. */
 const CLEARLY_MS = 900;

@@ -1,9 +1,9 @@
 /** Records when each batch was first proposed, in simulator time. The log does not show this, but the checks of order and timing need it. */
 
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { intercept } from "../nodes/life.js";
-import type { World } from "../world/world.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { intercept } from "../nodes/life.ts";
+import type { World } from "../world/world.ts";
 
 export interface Proposal {
   readonly atMs: number;

@@ -3,14 +3,14 @@
  * failure, including `outcome_unknown`, it writes a newer value through another node. `OrderBook` checks that the older
  * value is never stored after the newer one.
  */
-import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** How long to wait for a response. A write cannot take effect after the submit timeout, and a frozen node may need two more seconds. */
 const SILENCE_MS = limits.submitTimeoutMs + 2_000;

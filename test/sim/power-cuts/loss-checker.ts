@@ -1,10 +1,10 @@
 /** Records every message that a node has made visible to clients. After each restart, checks that none was lost against a guarantee. */
-import type { Durability } from "../../../cluster/log/segment-file.js";
-import { EventIds } from "../../../src/replica/reading/event-id.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { World } from "../world/world.js";
-import { JOBS, SHORT_LIVED } from "./traffic.js";
+import type { Durability } from "../../../cluster/log/segment-file.ts";
+import { EventIds } from "../../../src/replica/reading/event-id.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { World } from "../world/world.ts";
+import { JOBS, SHORT_LIVED } from "./traffic.ts";
 
 const SYNCED_WITHIN_MS = 5_000;
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 test("power cuts lose only unacknowledged messages, and reuse no id", {
   timeout: SLICE_TIMEOUT_MS,

@@ -5,24 +5,24 @@
  *
  * This is a separate mode of the simulator, because the usual checkers assume that an applied entry is never lost.
  */
-import type { Durability } from "../../../cluster/log/segment-file.js";
-import { type Core, createCore, startCore, stopCore } from "../../../src/node/core.js";
-import type { StorageSpace } from "../../../src/replica/storage.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { FileMessages, fileLog } from "../disks/file-stores.js";
-import { emptyImages, type Images, SimDisk, tagOf } from "../disks/sim-disk.js";
-import { DiskFaults } from "../faults/disk-faults.js";
-import { intercept } from "../nodes/life.js";
-import type { Host, Setting } from "../nodes/setting.js";
-import { simPorts } from "../nodes/sim-ports.js";
-import { DAY_MS, type FilesProfile, PLENTY, type Profile, profileOf } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import { Scope } from "../world/event-queue.js";
-import { SimClock } from "../world/sim-clock.js";
-import { LossChecker } from "./loss-checker.js";
-import { nextCommand, setUpCommands } from "./traffic.js";
+import type { Durability } from "../../../cluster/log/segment-file.ts";
+import { type Core, createCore, startCore, stopCore } from "../../../src/node/core.ts";
+import type { StorageSpace } from "../../../src/replica/storage.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { FileMessages, fileLog } from "../disks/file-stores.ts";
+import { emptyImages, type Images, SimDisk, tagOf } from "../disks/sim-disk.ts";
+import { DiskFaults } from "../faults/disk-faults.ts";
+import { intercept } from "../nodes/life.ts";
+import type { Host, Setting } from "../nodes/setting.ts";
+import { simPorts } from "../nodes/sim-ports.ts";
+import { DAY_MS, type FilesProfile, PLENTY, type Profile, profileOf } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import { Scope } from "../world/event-queue.ts";
+import { SimClock } from "../world/sim-clock.ts";
+import { LossChecker } from "./loss-checker.ts";
+import { nextCommand, setUpCommands } from "./traffic.ts";
 
 const STARTS = 12;
 const TIMEOUT_MS = 30_000;

@@ -1,8 +1,8 @@
 /** The commands of a power-cut simulation. Most are QoS 0 readings, mixed with every kind of command that must be synced. */
-import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import { put } from "../../unit/consumers/script.js";
-import type { Chance } from "../world/chance.js";
+import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import { put } from "../../unit/consumers/script.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** A topic that retention empties continuously. */
 export const SHORT_LIVED = "short-lived";

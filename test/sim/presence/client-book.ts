@@ -3,13 +3,13 @@
  * messages must alternate between the two. After every log entry, the retained messages must list exactly the connected
  * clients and their nodes. While announcements are turned off, there must be no retained message.
  */
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { CLIENTS } from "../checkers/ledger.js";
-import type { SessionBook } from "../checkers/session-book.js";
-import type { World } from "../world/world.js";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { CLIENTS } from "../checkers/ledger.ts";
+import type { SessionBook } from "../checkers/session-book.ts";
+import type { World } from "../world/world.ts";
 
 interface Announcement {
   readonly clientId: string;

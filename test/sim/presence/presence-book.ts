@@ -8,11 +8,11 @@
  * after the topic's grace period must publish the empty message, unless the disks are full.
  */
 
-import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world/world.js";
+import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { TimeBook } from "../time/time-book.ts";
+import type { World } from "../world/world.ts";
 
 /** Every presence topic begins with this. */
 export const ONLINE = "online/";

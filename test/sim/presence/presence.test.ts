@@ -1,10 +1,10 @@
 /** Simulation runs with browser tabs that announce their presence, and with `$clients/` announcements, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withTabs } from "../mutants/mutant.js";
-import type { Profile, Size } from "../profile.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withTabs } from "../mutants/mutant.ts";
+import type { Profile, Size } from "../profile.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(4, 60);
 const WAYS = [

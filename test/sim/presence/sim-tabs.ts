@@ -3,12 +3,12 @@
  * online. Several tabs share a topic, and have different grace periods. This file also changes the permissions of the
  * tabs' users, and turns the `$clients/` announcements on and off.
  */
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import type { Hold } from "../../../src/services/presences.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { ONLINE, type Tab } from "./presence-book.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import type { Hold } from "../../../src/services/presences.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { ONLINE, type Tab } from "./presence-book.ts";
 
 const TOPICS = ["a", "a", "b", "c"].map((name) => ONLINE + name);
 /** The grace periods, as multiples of the mean time between two client actions (`whimMs`). */

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { REVERTING } from "../mutants/copy-mutants.js";
-import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { REVERTING } from "../mutants/copy-mutants.ts";
+import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(9, 100);
 const KINDS = ["member reverted to a copy", "copy catches up", "copy is outdated"] as const;

@@ -7,10 +7,10 @@
  * voters would then be enough to elect a leader, which is the most dangerous case.
  */
 
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
 
 const VOTERS_MIN = 3;
 const POLL_MS = 2;

@@ -1,6 +1,6 @@
 /** Simulates an operator who copies a node's data directory, and later restores that copy. */
-import { copyOf, type Images } from "../disks/sim-disk.js";
-import type { World } from "../world/world.js";
+import { copyOf, type Images } from "../disks/sim-disk.ts";
+import type { World } from "../world/world.ts";
 
 export class DirectoryCopies {
   /** What the operator does with the directory before the node next starts. */

@@ -1,9 +1,9 @@
 /** Simulates a node that starts with `--auto-replace` and an empty data directory. It runs `EmptyNode` until the cluster assigns it an id. */
-import { type AssignedIdentity, EmptyNode } from "../../../src/node/empty-node.js";
-import type { Setting } from "../nodes/setting.js";
-import { configOf, networkOf, simServingPorts } from "../nodes/sim-ports.js";
-import { Scope } from "../world/event-queue.js";
-import { SimClock } from "../world/sim-clock.js";
+import { type AssignedIdentity, EmptyNode } from "../../../src/node/empty-node.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { configOf, networkOf, simServingPorts } from "../nodes/sim-ports.ts";
+import { Scope } from "../world/event-queue.ts";
+import { SimClock } from "../world/sim-clock.ts";
 
 /** How long an empty node may have to wait for a peer to connect: the longest pause after a refusal, plus the connect timeout. */
 export const REDIAL_TICKS = 50;

@@ -4,12 +4,12 @@
  * or the return of the old disk.
  */
 
-import type { Group } from "../nodes/group.js";
-import type { Setting } from "../nodes/setting.js";
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
-import { machineOf } from "../world/sim-network.js";
-import { EmptyProcess, REDIAL_TICKS } from "./empty-process.js";
+import type { Group } from "../nodes/group.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
+import { machineOf } from "../world/sim-network.ts";
+import { EmptyProcess, REDIAL_TICKS } from "./empty-process.ts";
 
 /** The fraction of the membership faults that are replacements, while the cluster can afford one. */
 const REPLACEMENT_CHANCE = 0.3;

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { FAULT_KINDS } from "../faults/fault-kind.js";
-import { REPLACING } from "../mutants/replacement-mutants.js";
-import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { FAULT_KINDS } from "../faults/fault-kind.ts";
+import { REPLACING } from "../mutants/replacement-mutants.ts";
+import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(12, 100);
 const KINDS = FAULT_KINDS.filter((kind) => /replaces itself|during a replacement/.test(kind));

@@ -3,17 +3,17 @@
  * request must return the first reply that reaches its node, or end when it expires. A request with an idempotency key
  * is also retried on other nodes, and must be stored only once.
  */
-import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
-import type { RequestOutcome } from "../../../src/services/requests/requests.js";
-import type { PublishCommand } from "../../../src/state-machine/command.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
-import { identityOf } from "../checkers/ledger.js";
-import { intercept, type Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { publishOf } from "../order/writer.js";
-import type { Chance } from "../world/chance.js";
-import { Responder } from "./responder.js";
+import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { replyTopicOf } from "../../../src/services/requests/reply-topic.ts";
+import type { RequestOutcome } from "../../../src/services/requests/requests.ts";
+import type { PublishCommand } from "../../../src/state-machine/command.ts";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.ts";
+import { identityOf } from "../checkers/ledger.ts";
+import { intercept, type Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { publishOf } from "../order/writer.ts";
+import type { Chance } from "../world/chance.ts";
+import { Responder } from "./responder.ts";
 
 const OPEN_MAX = 4;
 const TIMEOUTS_MS = [30, 300, 1_500];

@@ -1,9 +1,9 @@
 /** Simulation runs with request/reply clients, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { calling, withEdges } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { calling, withEdges } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(3, 60);
 const WAYS = ["requests answered", "repeated requests answered", "requests without a reply"] as const;

@@ -1,10 +1,10 @@
 /** An MQTT 5 device that replies to each request up to twice, at once or late. Every reply names its request. */
 import type { IPublishPacket, Packet } from "mqtt-packet";
-import { contentTypeOf } from "../checkers/ledger.js";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { contentTypeOf } from "../checkers/ledger.ts";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export class Responder {
   readonly topic: string;

@@ -1,9 +1,9 @@
 /** Creates a consumer that no worker ever pulls from, so that its backlog grows until it refuses publishes. */
-import { FULL_BACKLOGS_SINCE } from "../../../src/state-machine/cluster-version.js";
-import { putOf } from "../consumers/sim-operator.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { ABANDONED_QUEUE } from "./log-model.js";
+import { FULL_BACKLOGS_SINCE } from "../../../src/state-machine/cluster-version.ts";
+import { putOf } from "../consumers/sim-operator.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { ABANDONED_QUEUE } from "./log-model.ts";
 
 const RETRY_TICKS = 10;
 const SETTINGS = {

@@ -1,9 +1,9 @@
 /** A simulated camera that publishes large pictures, mostly at QoS 0, and sometimes a small event at QoS 1 or 2. */
 
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 /** The topic of the pictures. Some of the small events go to this topic too. */
 const PICTURES = "keep/camera";

@@ -1,9 +1,9 @@
 /** Simulation runs with the default retention settings, on disks that other programs fill and free. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withDefaults } from "../mutants/default-limit-mutants.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withDefaults } from "../mutants/default-limit-mutants.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(1, 40);
 const SEEDS_MAX = 40;

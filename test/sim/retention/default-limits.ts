@@ -2,7 +2,7 @@
  * The default size limits, as docs/internals/state.md#the-default-size-limit gives them. Like removal-rules.ts, this
  * works with bounds, and objects only to what is wrong for every size between them.
  */
-import type { DisksProfile } from "../profile.js";
+import type { DisksProfile } from "../profile.ts";
 
 /** What the simulator knows of a member's disk during one round of retention under the default limits. */
 export interface DiskRound {

@@ -5,11 +5,11 @@
  * The facts about topics come from the log model. The audit judges only the clear cases: it does not know which
  * of the newest topics are spared, nor how long a process keeps its list of idle topics.
  */
-import type { EmptyTopic, Envelope } from "../../../src/state-machine/command.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { World } from "../world/world.js";
-import { JOBS, PROTECTIONS } from "./job-topics.js";
-import { type Cursor, type LogModel, type Message, matches, messagesBetween, ruleOf } from "./log-model.js";
+import type { EmptyTopic, Envelope } from "../../../src/state-machine/command.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { World } from "../world/world.ts";
+import { JOBS, PROTECTIONS } from "./job-topics.ts";
+import { type Cursor, type LogModel, type Message, matches, messagesBetween, ruleOf } from "./log-model.ts";
 
 const JOB = new RegExp(`^${JOBS}\\d+$`);
 /** Topics whose span is below this are the first to go. */

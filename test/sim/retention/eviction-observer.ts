@@ -1,10 +1,10 @@
 /** Reports a process's evictions of idle topics, and the jobs' topics that it rejects, to `EvictionAudit`. */
-import type { Serving } from "../../../src/node/serving.js";
-import { intercept, type Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Moment } from "./eviction-audit.js";
-import { JOBS } from "./job-topics.js";
-import { cursorsOf } from "./removal-observer.js";
+import type { Serving } from "../../../src/node/serving.ts";
+import { intercept, type Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Moment } from "./eviction-audit.ts";
+import { JOBS } from "./job-topics.ts";
+import { cursorsOf } from "./removal-observer.ts";
 
 export function watchEvictions({ history }: Setting, life: Life, serving: Serving): void {
   const { evictions } = history.losses;

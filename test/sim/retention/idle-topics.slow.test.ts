@@ -1,11 +1,11 @@
 /** Simulation runs in which topics that are used once reach `--max-topics`. `EvictionAudit` checks every eviction. */
 
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withJobTopics } from "../mutants/idle-topic-mutants.js";
-import { withEdges } from "../mutants/mutant.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withJobTopics } from "../mutants/idle-topic-mutants.ts";
+import { withEdges } from "../mutants/mutant.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 test.each([
   ["one node with rules and backlogs", 1, withJobTopics({ hasRules: true, offlineSessions: 1 })],

@@ -1,9 +1,9 @@
 /** Publishes to many topics that are each used for a moment, so that `--max-topics` is reached, and to a thermometer. */
 
-import type { Command } from "../../../src/state-machine/command.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
 
 /** The names of the jobs' topics are this prefix and a number. Those of protected jobs have one more level. */
 export const JOBS = "keep/job/";

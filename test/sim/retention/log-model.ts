@@ -2,9 +2,9 @@
  * Builds a model of retention from the committed log: each topic's messages, and the retention settings that applied at
  * each entry. The model follows docs/storage/retention.md, and imports only types from the product.
  */
-import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";
-import type { Applied, Effect } from "../../../src/state-machine/effects.js";
-import type { World } from "../world/world.js";
+import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.ts";
+import type { Applied, Effect } from "../../../src/state-machine/effects.ts";
+import type { World } from "../world/world.ts";
 
 /** The filters of the simulated rules, most specific first, so that the model needs none of the product's ranking. */
 export const RULE_FILTERS = ["audit/b", "audit/#", "keep/b/#", "keep/+", "+/a", "#"] as const;

@@ -9,14 +9,14 @@
  * The cleanup of empty topics is not a valid reason, because a topic counts as empty only when no member has its
  * messages.
  */
-import type { Envelope } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import type { World } from "../world/world.js";
-import { spaceLimit } from "./default-limits.js";
-import { EvictionAudit } from "./eviction-audit.js";
-import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.js";
-import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.js";
-import type { SharedDisk } from "./shared-disks.js";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import type { World } from "../world/world.ts";
+import { spaceLimit } from "./default-limits.ts";
+import { EvictionAudit } from "./eviction-audit.ts";
+import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.ts";
+import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.ts";
+import type { SharedDisk } from "./shared-disks.ts";
 
 /** The removals from one member's disk, or from the files in a snapshot. */
 interface Removals {

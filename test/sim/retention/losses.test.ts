@@ -1,21 +1,21 @@
 /** Simulation runs in which retention removes many messages. `LossAudit` must find a valid reason for every removal. */
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { sample } from "../../support/effort.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
+import { sample } from "../../support/effort.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
 import {
   FULL_BUDGETS,
   FULL_NODE,
   MIXED_MEMBERS,
   OWN_RETENTION,
   withBacklog,
-} from "../mutants/loss-mutants.js";
-import { Group } from "../nodes/group.js";
-import { PLENTY, profileOf } from "../profile.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { createSetting, type RunResult, run } from "../simulation.js";
-import { World } from "../world/world.js";
-import { LossAudit } from "./loss-audit.js";
+} from "../mutants/loss-mutants.ts";
+import { Group } from "../nodes/group.ts";
+import { PLENTY, profileOf } from "../profile.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { createSetting, type RunResult, run } from "../simulation.ts";
+import { World } from "../world/world.ts";
+import { LossAudit } from "./loss-audit.ts";
 
 const SEEDS = sample(2, 40);
 const SEEDS_MAX = 40;

@@ -1,8 +1,8 @@
 /** Creates persistent sessions that subscribe, disconnect and never return, so that their backlogs only grow. */
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { OFFLINE_PREFIX } from "./log-model.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { OFFLINE_PREFIX } from "./log-model.ts";
 
 const FILTERS = ["keep/camera/#", "keep/camera/#", "keep/#"];
 const RETRY_TICKS = 10;

@@ -3,16 +3,16 @@
  * message. It reports what the store actually removed, so that the check does not depend on the product's own
  * calculations.
  */
-import type { Clock } from "../../../src/base/runtime/clock.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.js";
-import { intercept } from "../nodes/life.js";
-import type { MemberLife } from "../nodes/member-life.js";
-import type { Setting } from "../nodes/setting.js";
-import { retentionSettingsOf } from "../profile.js";
-import type { DiskRound } from "./default-limits.js";
-import type { Cursor } from "./log-model.js";
-import type { Floors, Progress, Round } from "./removal-rules.js";
+import type { Clock } from "../../../src/base/runtime/clock.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.ts";
+import { intercept } from "../nodes/life.ts";
+import type { MemberLife } from "../nodes/member-life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { retentionSettingsOf } from "../profile.ts";
+import type { DiskRound } from "./default-limits.ts";
+import type { Cursor } from "./log-model.ts";
+import type { Floors, Progress, Round } from "./removal-rules.ts";
 
 /** After this many rounds without any change, the limits have settled, and nothing more may be evicted. */
 const QUIET_ROUNDS = 3;

@@ -4,9 +4,9 @@
  * This code cannot know exact sizes, because it does not see the files, and new messages arrive while retention runs.
  * It therefore computes upper and lower bounds, and reports a removal only if it is wrong for every value between them.
  */
-import type { RetentionRule } from "../../../src/state-machine/command.js";
-import type { RetentionSettings } from "../profile.js";
-import { backlogLimitMin, type DiskRound, objectionToEviction, type Sizes } from "./default-limits.js";
+import type { RetentionRule } from "../../../src/state-machine/command.ts";
+import type { RetentionSettings } from "../profile.ts";
+import { backlogLimitMin, type DiskRound, objectionToEviction, type Sizes } from "./default-limits.ts";
 import {
   type Cursor,
   type LogModel,
@@ -17,7 +17,7 @@ import {
   type Policy,
   ruleOf,
   type Topic,
-} from "./log-model.js";
+} from "./log-model.ts";
 
 /** Each eviction pass covers the topics that use more than this fraction of the capacity. See docs/storage/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];

@@ -1,10 +1,10 @@
 /** Simulation runs whose retention rules change constantly, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { withRules } from "../mutants/mutant.js";
-import { REPAIRS_UNDER_RULES } from "../mutants/retention-mutants.js";
-import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { withRules } from "../mutants/mutant.ts";
+import { REPAIRS_UNDER_RULES } from "../mutants/retention-mutants.ts";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(4, 120);
 const WAYS = [

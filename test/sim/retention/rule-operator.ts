@@ -1,13 +1,13 @@
 /** A simulated operator who previews, sets and removes retention rules. It also publishes to `audit/` topics, whose rule refuses when full. */
 
-import { JangadaError } from "../../../src/base/errors.js";
-import type { RetentionChange } from "../../../src/state-machine/command.js";
-import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import { MemberLife } from "../nodes/member-life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { RULE_FILTERS } from "./log-model.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import type { RetentionChange } from "../../../src/state-machine/command.ts";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import { MemberLife } from "../nodes/member-life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { RULE_FILTERS } from "./log-model.ts";
 
 /** The average number of actions during the fault phase. */
 const ACTIONS = 150;

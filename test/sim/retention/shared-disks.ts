@@ -1,7 +1,7 @@
 /** The disks of the members in runs with the default retention settings. Other programs fill and free them at any time. */
-import type { DisksProfile } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import type { World } from "../world/world.js";
+import type { DisksProfile } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
 
 /** Other programs leave this much free, so that the Raft log and rewrites go on. */
 const FREE_BYTES_MIN = 20_000;

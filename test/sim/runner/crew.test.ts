@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { runCrew } from "./crew.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { runCrew } from "./crew.ts";
 
 /** A fake child process that records its seeds in a file. It exits on seed 2, is always killed on seed 3, and is killed once on seed 1. */
 const WORKER = `

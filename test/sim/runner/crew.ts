@@ -5,9 +5,9 @@
  */
 import { type ChildProcess, fork, type StdioOptions } from "node:child_process";
 import { join } from "node:path";
-import type { RunResult } from "../simulation.js";
-import { NO_COUNTS } from "../world/world.js";
-import type { Assignment, Outcome } from "./worker.js";
+import type { RunResult } from "../simulation.ts";
+import { NO_COUNTS } from "../world/world.ts";
+import type { Assignment, Outcome } from "./worker.ts";
 
 /** The timeout for one seed. A run with file stores and a long job backlog takes minutes on a slow core. */
 const HANG_MS = 600_000;

@@ -1,7 +1,7 @@
 /** Statistics over many runs: seeds, simulated time, work done, faults by kind, and violations. */
-import { FAULT_KINDS } from "../faults/fault-kind.js";
-import type { Size } from "../profile.js";
-import type { RunResult } from "../simulation.js";
+import { FAULT_KINDS } from "../faults/fault-kind.ts";
+import type { Size } from "../profile.ts";
+import type { RunResult } from "../simulation.ts";
 
 const MS_PER_HOUR = 3_600_000;
 

@@ -1,9 +1,9 @@
 /** Parses the simulator's command line. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import { numberOf } from "../../support/command-line.js";
-import type { Length, Size } from "../profile.js";
-import type { RunOptions } from "../simulation.js";
+import { numberOf } from "../../support/command-line.ts";
+import type { Length, Size } from "../profile.ts";
+import type { RunOptions } from "../simulation.ts";
 
 export const SIZES: readonly Size[] = [1, 3, 5];
 const MODES = ["both", "safety", "liveness", "black-holes", "groups", "power-cuts"] as const;

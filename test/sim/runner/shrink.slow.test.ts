@@ -1,10 +1,10 @@
 /** Tests that shrinking makes a failing run much smaller and keeps its violation. */
 
 import { expect, test } from "vitest";
-import { PLANTS } from "../mutants/plants.js";
-import { type RunOptions, run } from "../simulation.js";
-import { ruleOf, shrink } from "./shrink.js";
-import { SLICE_TIMEOUT_MS } from "./slice.js";
+import { PLANTS } from "../mutants/plants.ts";
+import { type RunOptions, run } from "../simulation.ts";
+import { ruleOf, shrink } from "./shrink.ts";
+import { SLICE_TIMEOUT_MS } from "./slice.ts";
 
 test("a failing run shrinks to fewer than four faults, and still shows the same violation on every replay", {
   timeout: SLICE_TIMEOUT_MS,

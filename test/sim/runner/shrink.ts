@@ -3,8 +3,8 @@
  * then one by one. It also removes clients and shortens the run. A change is kept only if the run still fails the same
  * way.
  */
-import type { Profile } from "../profile.js";
-import { type RunOptions, type RunResult, run } from "../simulation.js";
+import type { Profile } from "../profile.ts";
+import { type RunOptions, type RunResult, run } from "../simulation.ts";
 
 /** The largest number of runs that shrinking may use. */
 const RUNS_MAX = 400;

@@ -1,7 +1,7 @@
 /** Helpers for the simulator's tests, which run short seeds in sequence and sum up the results. */
-import type { FaultKind } from "../faults/fault-kind.js";
-import type { Size } from "../profile.js";
-import { type RunResult, run } from "../simulation.js";
+import type { FaultKind } from "../faults/fault-kind.ts";
+import type { Size } from "../profile.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 /** The timeout of these tests, which is generous because the machine may be busy. */
 export const SLICE_TIMEOUT_MS = 600_000;

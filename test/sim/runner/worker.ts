@@ -1,8 +1,8 @@
 /** The child process that runs the seeds that its parent assigns, one at a time. */
 
-import { PLANTS } from "../mutants/plants.js";
-import { type RunOptions, type RunResult, run } from "../simulation.js";
-import { cpuMsSince } from "./cpu.js";
+import { PLANTS } from "../mutants/plants.ts";
+import { type RunOptions, type RunResult, run } from "../simulation.ts";
+import { cpuMsSince } from "./cpu.ts";
 
 /** A run that the parent assigns. */
 export interface Assignment extends Pick<RunOptions, "seed" | "nodes" | "length" | "mode" | "profile"> {

@@ -1,10 +1,10 @@
 /** Injects errors into a member's wall clock and uptime. The monotonic clock stays correct, because the leader measures durations with it. */
 
-import type { SimNode } from "../nodes/sim-node.js";
-import type { Chance } from "../world/chance.js";
-import { wrongClock } from "../world/sim-clock.js";
-import type { World } from "../world/world.js";
-import type { TimeBook } from "./time-book.js";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Chance } from "../world/chance.ts";
+import { wrongClock } from "../world/sim-clock.ts";
+import type { World } from "../world/world.ts";
+import type { TimeBook } from "./time-book.ts";
 
 /** The sizes of clock jumps: three seconds, which a run can wait out, and one hour, which it cannot. */
 const JUMPS_MS = [3_000, 3_600_000];

@@ -1,6 +1,6 @@
 /** Models how timers are shortened after the whole cluster was down. Each outage counts once, and only for timers that were running then. */
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
 
 /** Returns the new end of a duration. */
 type Shorten = (beganMs: number, endsMs: number) => number;

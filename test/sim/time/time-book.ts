@@ -5,14 +5,14 @@
  * While most nodes have correct clocks, no timer may end early, measured from when its command was proposed. Even with
  * wrong clocks, the cluster's date must not be later than what a majority of the clocks have shown.
  */
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import type { CalendarView } from "../../../src/state-machine/stream/calendar.js";
-import { identityOf } from "../checkers/ledger.js";
-import type { Proposal } from "../order/proposals.js";
-import { EPOCH_MS } from "../world/sim-clock.js";
-import type { World } from "../world/world.js";
-import { Downtime } from "./downtime.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import type { CalendarView } from "../../../src/state-machine/stream/calendar.ts";
+import { identityOf } from "../checkers/ledger.ts";
+import type { Proposal } from "../order/proposals.ts";
+import { EPOCH_MS } from "../world/sim-clock.ts";
+import type { World } from "../world/world.ts";
+import { Downtime } from "./downtime.ts";
 
 /** Clocks that differ by less than this count as equal. */
 const SLACK_MS = 2_000;

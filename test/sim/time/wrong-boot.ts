@@ -6,14 +6,14 @@
  * In some runs, the clocks first resume from the time of the shutdown, as on a computer without a battery-backed clock.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import type { Stage } from "../idle-periods/mishaps.js";
-import type { Life } from "../nodes/life.js";
-import { publishOf } from "../order/writer.js";
-import { EPOCH_MS } from "../world/sim-clock.js";
-import { PRECISION_MS } from "./time-book.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import type { Stage } from "../idle-periods/mishaps.ts";
+import type { Life } from "../nodes/life.ts";
+import { publishOf } from "../order/writer.ts";
+import { EPOCH_MS } from "../world/sim-clock.ts";
+import { PRECISION_MS } from "./time-book.ts";
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const WRONG_MS = [-7 * DAY_MS, -HOUR_MS, HOUR_MS, 365 * DAY_MS];

@@ -4,11 +4,11 @@
  * nothing itself: `Tracer` compares the traces with what it received.
  */
 import type { IPublishPacket, Packet } from "mqtt-packet";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import { MqttConnection } from "../clients/mqtt-client.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import { MqttConnection } from "../clients/mqtt-client.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
 
 export const DEVICE_PREFIX = "unreliable";
 const FILTERS = ["keep/a", "keep/+", "keep/#", "temp/a"];

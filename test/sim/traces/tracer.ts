@@ -7,24 +7,24 @@
  *
  * The readers are MQTT clients, shared subscriptions, consumers, webhooks, and the remote broker of a bridge.
  */
-import { JangadaError } from "../../../src/base/errors.js";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { traceConsumer } from "../../../src/services/consumers/consumer-trace.js";
-import { messageAt } from "../../../src/services/find-message.js";
-import { traceClient } from "../../../src/services/trace/client-trace.js";
-import { subscriptionsTo } from "../../../src/services/trace/session-trace.js";
-import { traceShared } from "../../../src/services/trace/shared-trace.js";
-import { sourceFor } from "../../../src/services/trace/trace.js";
-import { isRecorded, type TraceSource, type Verdict } from "../../../src/services/trace/verdict.js";
-import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { contentTypeOf, type Fact } from "../checkers/ledger.js";
-import type { Life } from "../nodes/life.js";
-import { calmly, type Setting } from "../nodes/setting.js";
-import type { Chance } from "../world/chance.js";
-import { Crashed } from "../world/world.js";
-import { DEVICE_PREFIX } from "./commanded-device.js";
-import type { Receipt } from "./receipts.js";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { traceConsumer } from "../../../src/services/consumers/consumer-trace.ts";
+import { messageAt } from "../../../src/services/find-message.ts";
+import { traceClient } from "../../../src/services/trace/client-trace.ts";
+import { subscriptionsTo } from "../../../src/services/trace/session-trace.ts";
+import { traceShared } from "../../../src/services/trace/shared-trace.ts";
+import { sourceFor } from "../../../src/services/trace/trace.ts";
+import { isRecorded, type TraceSource, type Verdict } from "../../../src/services/trace/verdict.ts";
+import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { contentTypeOf, type Fact } from "../checkers/ledger.ts";
+import type { Life } from "../nodes/life.ts";
+import { calmly, type Setting } from "../nodes/setting.ts";
+import type { Chance } from "../world/chance.ts";
+import { Crashed } from "../world/world.ts";
+import { DEVICE_PREFIX } from "./commanded-device.ts";
+import type { Receipt } from "./receipts.ts";
 
 /** How many of the newest messages count as recent, and are traced most often. */
 const RECENT = 30;

@@ -1,7 +1,7 @@
 /** Simulation runs in which an operator traces messages. `Tracer` compares each answer with what the readers received. */
 
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
+import { sample } from "../../support/effort.ts";
 import {
   TRACED_DEVICES,
   TRACED_OUTAGES,
@@ -9,9 +9,9 @@ import {
   TRACED_QUEUES,
   TRACED_UNDER_RETENTION,
   TRACED_WORKERS,
-} from "../mutants/trace-mutants.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+} from "../mutants/trace-mutants.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(3, 40);
 

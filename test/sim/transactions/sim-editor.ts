@@ -1,21 +1,21 @@
 /** A simulated client that reads values on one node and changes them on another, through transactions with random conditions and options. */
 
-import { parseMessageVersion } from "../../../src/protocols/version-rules.js";
+import { parseMessageVersion } from "../../../src/protocols/version-rules.ts";
 import {
   immediateWrite,
   type TransactionCommand,
   type TransactionCondition,
   type Write,
-} from "../../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { DELAYED } from "../delays/delay-book.js";
-import type { Life } from "../nodes/life.js";
-import type { Setting } from "../nodes/setting.js";
-import { publishOf } from "../order/writer.js";
-import { mqttFilterOf } from "../profile.js";
-import type { Chance } from "../world/chance.js";
-import { VALUES } from "./transaction-book.js";
+} from "../../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { DELAYED } from "../delays/delay-book.ts";
+import type { Life } from "../nodes/life.ts";
+import type { Setting } from "../nodes/setting.ts";
+import { publishOf } from "../order/writer.ts";
+import { mqttFilterOf } from "../profile.ts";
+import type { Chance } from "../world/chance.ts";
+import { VALUES } from "./transaction-book.ts";
 
 /** The average number of actions during the fault phase. */
 const ACTIONS = 150;

@@ -9,17 +9,17 @@ import type {
   ImmediateWrite,
   TransactionCommand,
   VersionCondition,
-} from "../../../src/state-machine/command.js";
+} from "../../../src/state-machine/command.ts";
 import {
   type Applied,
   type CommandResult,
   DONE,
   type Published,
-} from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { ONLINE } from "../presence/presence-book.js";
-import { Downtime } from "../time/downtime.js";
-import type { World } from "../world/world.js";
+} from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { ONLINE } from "../presence/presence-book.ts";
+import { Downtime } from "../time/downtime.ts";
+import type { World } from "../world/world.ts";
 
 export const VALUES = "values/";
 

@@ -1,9 +1,9 @@
 /** Simulation runs with transactions, in addition to the usual faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.js";
-import { TRANSACTING } from "../mutants/transaction-mutants.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
-import { type RunResult, run } from "../simulation.js";
+import { sample } from "../../support/effort.ts";
+import { TRANSACTING } from "../mutants/transaction-mutants.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
+import { type RunResult, run } from "../simulation.ts";
 
 const SEEDS = sample(2, 100);
 const WAYS = ["transactions", "unmet conditions", "transactions repeated", "fenced workers"] as const;

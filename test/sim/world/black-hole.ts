@@ -2,8 +2,8 @@
  * A path MTU black hole: the links between one member and its peers pass only small frames. Heartbeats, votes and
  * handshakes still arrive, so every member believes that the others are well.
  */
-import { encodeFrame } from "../../../cluster/transport/frame-codec.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
+import { encodeFrame } from "../../../cluster/transport/frame-codec.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
 
 export interface BlackHole {
   /** The machine whose links are affected. */

@@ -1,5 +1,5 @@
 /** The simulator's seeded randomness. Each component has its own stream, so that changing one does not affect the others' draws. */
-import { seededRandom } from "../../support/seeded-random.js";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 export class Chance {
   readonly unit: () => number;

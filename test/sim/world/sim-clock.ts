@@ -1,10 +1,10 @@
 /** The clock of one process. Its timers are simulation events, and are dropped when the process ends. */
 
-import { Scheduler } from "../../../common/scheduler.js";
-import type { Cancel, Clock } from "../../../src/base/runtime/clock.js";
-import type { Chance } from "./chance.js";
-import type { Scope } from "./event-queue.js";
-import type { World } from "./world.js";
+import { Scheduler } from "../../../common/scheduler.ts";
+import type { Cancel, Clock } from "../../../src/base/runtime/clock.ts";
+import type { Chance } from "./chance.ts";
+import type { Scope } from "./event-queue.ts";
+import type { World } from "./world.ts";
 
 /** The true date at the start of a run. */
 export const EPOCH_MS = 1_750_000_000_000;

@@ -5,14 +5,14 @@
  * one term has two leaders.
  */
 
-import type { NodeId } from "../../../cluster/base/types.js";
-import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { type BlackHole, drops } from "./black-hole.js";
-import type { Chance } from "./chance.js";
-import type { Scope } from "./event-queue.js";
-import { type Door, SimTransport } from "./sim-transport.js";
-import type { World } from "./world.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
+import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
+import { type BlackHole, drops } from "./black-hole.ts";
+import type { Chance } from "./chance.ts";
+import type { Scope } from "./event-queue.ts";
+import { type Door, SimTransport } from "./sim-transport.ts";
+import type { World } from "./world.ts";
 
 /** etcd's type numbers of the messages that only leaders send: appends and heartbeats. */
 const LEADERS_WORDS: ReadonlySet<number> = new Set([3, 8]);

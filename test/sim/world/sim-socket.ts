@@ -4,9 +4,9 @@
  * gone.
  */
 import { Duplex } from "node:stream";
-import type { Life } from "../nodes/life.js";
-import type { Chance } from "./chance.js";
-import type { World } from "./world.js";
+import type { Life } from "../nodes/life.ts";
+import type { Chance } from "./chance.ts";
+import type { World } from "./world.ts";
 
 /** The callbacks of the client's end. */
 export interface SocketListener {

@@ -3,25 +3,25 @@
  * connections. Frames sent without an established link are lost.
  */
 
-import type { NodeId } from "../../../cluster/base/types.js";
+import type { NodeId } from "../../../cluster/base/types.ts";
 import {
   checkDial,
   type HandshakeRefusalCode,
   type InboundDial,
   isProbe,
   type PeerIdentity,
-} from "../../../cluster/transport/handshake.js";
+} from "../../../cluster/transport/handshake.ts";
 import {
   type Lane,
   laneOf,
   type PeerFrame,
   type PeerView,
   type Transport,
-} from "../../../cluster/transport/transport.js";
-import type { PeerGate } from "../../../src/node/peers.js";
-import type { Scope } from "./event-queue.js";
-import type { SimNetwork } from "./sim-network.js";
-import { Crashed } from "./world.js";
+} from "../../../cluster/transport/transport.ts";
+import type { PeerGate } from "../../../src/node/peers.ts";
+import type { Scope } from "./event-queue.ts";
+import type { SimNetwork } from "./sim-network.ts";
+import { Crashed } from "./world.ts";
 
 /** The node's callbacks for identifying itself and admitting peers. */
 export interface Door extends Pick<PeerGate, "tagOf" | "onProbed" | "onDialed"> {

@@ -4,10 +4,10 @@
  * simulation, so a few rounds of `process.nextTick` are enough for that.
  */
 
-import type { FaultCounts, FaultKind } from "../faults/fault-kind.js";
-import { Receipts } from "../traces/receipts.js";
-import { Chance } from "./chance.js";
-import { EventQueue, type Scope, type SimEvent } from "./event-queue.js";
+import type { FaultCounts, FaultKind } from "../faults/fault-kind.ts";
+import { Receipts } from "../traces/receipts.ts";
+import { Chance } from "./chance.ts";
+import { EventQueue, type Scope, type SimEvent } from "./event-queue.ts";
 
 const FNV_PRIME = 0x01000193;
 

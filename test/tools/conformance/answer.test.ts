@@ -1,7 +1,7 @@
 /** Tests how two MQTT responses are compared. They may differ only where the specification lets the server choose. */
 import { describe, expect, it } from "vitest";
-import { type Answer, ChosenIds, isSameAnswer } from "../../../load/conformance/sequences/answer.js";
-import { packetOf } from "../../../load/conformance/sequences/files.js";
+import { type Answer, ChosenIds, isSameAnswer } from "../../../load/conformance/sequences/answer.ts";
+import { packetOf } from "../../../load/conformance/sequences/files.ts";
 
 /** Builds an MQTT response from a text such as "90 m1 01". The text gives the first byte and the body, but no Remaining Length. */
 function answer(script: string): Answer {

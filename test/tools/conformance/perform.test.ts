@@ -1,8 +1,8 @@
 /** Runs packet sequences against a scripted broker. Matching responses pass, and any others are reported. */
 import { createServer, type Server } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { packetOf, sequencesOf } from "../../../load/conformance/sequences/files.js";
-import { perform } from "../../../load/conformance/sequences/perform.js";
+import { packetOf, sequencesOf } from "../../../load/conformance/sequences/files.ts";
+import { perform } from "../../../load/conformance/sequences/perform.ts";
 
 let server: Server | undefined;
 afterEach(() => server?.close());

@@ -1,8 +1,8 @@
 /** Tests the conformance verdict. Any failure that is not a listed deviation fails the run. */
 import { describe, expect, it } from "vitest";
-import { DEVIATIONS, deviationOf, MQTTJS_TESTS, SEQUENCES } from "../../../load/conformance/deviations.js";
-import { Outcomes, testLine } from "../../../load/conformance/mqttjs/lines.js";
-import { notRun, type SuiteReport, verdictOf } from "../../../load/conformance/report.js";
+import { DEVIATIONS, deviationOf, MQTTJS_TESTS, SEQUENCES } from "../../../load/conformance/deviations.ts";
+import { Outcomes, testLine } from "../../../load/conformance/mqttjs/lines.ts";
+import { notRun, type SuiteReport, verdictOf } from "../../../load/conformance/report.ts";
 
 const clean: SuiteReport = { suite: "s", passed: 3, failures: [], skipped: [], notRun: null, notes: [] };
 

@@ -1,6 +1,6 @@
 /** Tests the notation in which the conformance sequences describe packets. */
 import { describe, expect, it } from "vitest";
-import { packetOf } from "../../../load/conformance/sequences/files.js";
+import { packetOf } from "../../../load/conformance/sequences/files.ts";
 
 describe("the packet notation", () => {
   it.each([

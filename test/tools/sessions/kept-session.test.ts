@@ -1,9 +1,9 @@
 /** Tests that the MQTT client of the fault-injection campaigns can disconnect while it is still waiting for CONNACK. */
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
-import { KeptSession } from "../../../load/campaigns/harness/kept-session.js";
-import { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { until } from "../../support/until.js";
+import { KeptSession } from "../../../load/campaigns/harness/kept-session.ts";
+import { ClusterNode } from "../../../load/lib/cluster-node.ts";
+import { until } from "../../support/until.ts";
 
 const HOST = "127.0.0.1";
 const CONNACK = Buffer.from([0x20, 0x02, 0x00, 0x00]);

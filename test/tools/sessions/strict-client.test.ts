@@ -6,9 +6,9 @@ import {
   type ClientEvents,
   ClientStore,
   StrictClient,
-} from "../../../load/campaigns/harness/strict-client.js";
-import { waitUntil } from "../../../load/lib/support.js";
-import { PATIENCE_MS } from "../../support/until.js";
+} from "../../../load/campaigns/harness/strict-client.ts";
+import { waitUntil } from "../../../load/lib/support.ts";
+import { PATIENCE_MS } from "../../support/until.ts";
 
 /** A server that accepts every CONNECT. The test sends all other packets. */
 class Played {

@@ -6,8 +6,8 @@ import {
   NO_LIMITS,
   type Permission,
   type UserLimits,
-} from "../../../src/base/access/model.js";
-import type { Command } from "../../../src/state-machine/command.js";
+} from "../../../src/base/access/model.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
 
 export const change = (...changes: AccessChange[]): Command => ({ kind: "change-access", changes });
 export const user = (name: string, ...groups: string[]): AccessChange => ({

@@ -1,13 +1,13 @@
 /** Tests which topics deny rules take away, against a plain statement of the rules. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { deliversTopic } from "../../../src/base/access/filters.js";
-import { type AccessChange, ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import { isSubscriptionDenied } from "../../../src/base/access/permissions.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
-import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { deny, grant, loginOf, undeny, user } from "./changes.js";
+import { deliversTopic } from "../../../src/base/access/filters.ts";
+import { type AccessChange, ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
+import { isSubscriptionDenied } from "../../../src/base/access/permissions.ts";
+import { AccessRules } from "../../../src/base/access/rules.ts";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { deny, grant, loginOf, undeny, user } from "./changes.ts";
 
 function rulesOf(...changes: AccessChange[]): AccessRules {
   const rules = new AccessRules();

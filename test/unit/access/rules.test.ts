@@ -1,13 +1,13 @@
 /** Tests what the access rules allow for a given set of users and grants. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { covers, expand, overlap } from "../../../src/base/access/filters.js";
-import { type AccessChange, ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { Permissions } from "../../../src/base/access/permissions.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
-import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { EVERY_KIND, grant, limit, loginOf, TOKEN, user } from "./changes.js";
+import { covers, expand, overlap } from "../../../src/base/access/filters.ts";
+import { type AccessChange, ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { Permissions } from "../../../src/base/access/permissions.ts";
+import { AccessRules } from "../../../src/base/access/rules.ts";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { EVERY_KIND, grant, limit, loginOf, TOKEN, user } from "./changes.ts";
 
 function rulesOf(...changes: AccessChange[]): AccessRules {
   const rules = new AccessRules();

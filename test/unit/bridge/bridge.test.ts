@@ -1,7 +1,7 @@
 /** Tests how a bridge connects, and what it reports. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { destination, dialing, linked, local } from "./played-bridge.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { destination, dialing, linked, local } from "./played-bridge.ts";
 
 it("a bridge that cannot connect tries each address in turn, and doubles its backoff after each round", async () => {
   const node = await dialing({ destination: destination({ url: "one", fallbacks: ["two"] }) });

@@ -1,8 +1,8 @@
 /** Tests how a bridge stores the messages that it receives. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { LinkTerms } from "../../../src/services/consumers/bridge/link.js";
-import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { LinkTerms } from "../../../src/services/consumers/bridge/link.ts";
+import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.ts";
 
 const RETAIN = { retain: true };
 

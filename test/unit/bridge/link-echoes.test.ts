@@ -1,8 +1,8 @@
 /** Tests how a bridge recognizes its own messages when a remote broker without MQTT's No Local option sends them back. */
 import { expect, it } from "vitest";
-import { Echoes } from "../../../src/protocols/bridge/link-echoes.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { linkMessage } from "./played-bridge.js";
+import { Echoes } from "../../../src/protocols/bridge/link-echoes.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { linkMessage } from "./played-bridge.ts";
 
 it("a message's fingerprint depends only on its topic and payload", () => {
   const of = (topic: string, body: string, retain = false) =>

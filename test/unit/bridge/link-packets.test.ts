@@ -1,10 +1,10 @@
 /** Compares a bridge's PUBLISH encoder with the mqtt-packet library. */
 import { generate } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { encodeClientPublish } from "../../../src/protocols/mqtt-client/publish.js";
-import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
-import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
+import { encodeClientPublish } from "../../../src/protocols/mqtt-client/publish.ts";
+import type { LinkMessage } from "../../../src/services/consumers/bridge/link.ts";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.ts";
 
 const PLAIN: LinkMessage = {
   topic: "site/café",

@@ -2,18 +2,18 @@
 import fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.ts";
 import {
   decodeClientPublish,
   encodeClientPublish,
   type Publish,
   pubackOf,
-} from "../../../src/protocols/mqtt-client/publish.js";
-import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
+} from "../../../src/protocols/mqtt-client/publish.ts";
+import type { LinkMessage } from "../../../src/services/consumers/bridge/link.ts";
 import {
   buildMessageProperties,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
+} from "../../../src/state-machine/message-properties.ts";
 
 const V5 = { protocolVersion: 5 };
 const PACKET = {

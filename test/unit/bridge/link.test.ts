@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, vi } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import { createDialer } from "../../../src/protocols/bridge/link.js";
-import { systemDial } from "../../../src/protocols/dial/connect.js";
-import { createGuard } from "../../../src/protocols/dial/guard.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { bridgeSettings } from "../../support/bridge-settings.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { ADDRESS_CLASSES } from "../../../src/config/networks.ts";
+import { createDialer } from "../../../src/protocols/bridge/link.ts";
+import { systemDial } from "../../../src/protocols/dial/connect.ts";
+import { createGuard } from "../../../src/protocols/dial/guard.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { bridgeSettings } from "../../support/bridge-settings.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const SETTINGS = bridgeSettings({ in: ["a"], protocol: "3.1.1", keepAliveSeconds: 600 });
 

@@ -1,23 +1,23 @@
 /** Tests bridges in the state machine, and the stored format of their commands and records, which later builds must still read. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import {
   type Command,
   type ConsumerSettings,
   NO_PROPERTIES,
   type ReceiveCommand,
   type ReportPushCommand,
-} from "../../../src/state-machine/command.js";
-import { sessionNumberOf } from "../../../src/state-machine/consumers/consumer-view.js";
-import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
-import { change, grant, revoke, user } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { put, started } from "../consumers/script.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { appended, START_MS } from "../state-machine/driver.js";
-import { publish } from "../state-machine/fleet-commands.js";
+} from "../../../src/state-machine/command.ts";
+import { sessionNumberOf } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { Machine, type MachineOptions } from "../../../src/state-machine/machine.ts";
+import { change, grant, revoke, user } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { put, started } from "../consumers/script.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { appended, START_MS } from "../state-machine/driver.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
 
 const golden = readGolden("bridges-v6.txt");
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");

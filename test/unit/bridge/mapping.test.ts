@@ -4,10 +4,10 @@ import {
   type Mapping,
   readBridge,
   writeBridge,
-} from "../../../src/services/consumers/bridge/bridge-settings.js";
-import { remoteFiltersOf, TopicMap } from "../../../src/services/consumers/bridge/mapping.js";
-import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
-import { bridgeSettings } from "../../support/bridge-settings.js";
+} from "../../../src/services/consumers/bridge/bridge-settings.ts";
+import { remoteFiltersOf, TopicMap } from "../../../src/services/consumers/bridge/mapping.ts";
+import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { bridgeSettings } from "../../support/bridge-settings.ts";
 
 function line(pattern: string, direction: Mapping["direction"], localPrefix = "", prefix = ""): Mapping {
   return { pattern, direction, localPrefix, prefix };

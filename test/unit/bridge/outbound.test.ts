@@ -1,9 +1,9 @@
 /** Tests how a bridge sends messages to the remote broker. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { change, deny, grant, undeny, user } from "../access/changes.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { change, deny, grant, undeny, user } from "../access/changes.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.ts";
 
 const locals = (bodies: string) => [...bodies].map((body) => local(body));
 

@@ -1,17 +1,17 @@
 /** A bridge on one node, connected to a fake remote broker that the test controls. */
 
-import { bridgesBy } from "../../../src/services/consumers/bridge/bridge.js";
-import { type BridgeSettings, writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
+import { bridgesBy } from "../../../src/services/consumers/bridge/bridge.ts";
+import { type BridgeSettings, writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.ts";
 import type {
   BridgeLink,
   LinkListener,
   LinkMessage,
   LinkTerms,
-} from "../../../src/services/consumers/bridge/link.js";
-import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import { bridgeSettings } from "../../support/bridge-settings.js";
-import { Node } from "../consumers/played-node.js";
-import { publish } from "../state-machine/fleet-commands.js";
+} from "../../../src/services/consumers/bridge/link.ts";
+import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/state-machine/command.ts";
+import { bridgeSettings } from "../../support/bridge-settings.ts";
+import { Node } from "../consumers/played-node.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
 
 export const text = ({ payload }: { payload: Uint8Array }) => Buffer.from(payload).toString();
 

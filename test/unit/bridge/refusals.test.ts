@@ -1,8 +1,8 @@
 /** Tests that a bridge turns a message into a dead letter only if the remote broker rejects it, and never because of an outage. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { type BridgeNode, linked, local, text } from "./played-bridge.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { type BridgeNode, linked, local, text } from "./played-bridge.ts";
 
 const DAY_MS = 86_400_000;
 const on = (topic: string, body: string) => publish(`jobs/${topic}`, { payload: Buffer.from(body) });

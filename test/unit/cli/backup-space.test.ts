@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { backupFloor } from "../../../src/services/backup/free-space.js";
+import { backupFloor } from "../../../src/services/backup/free-space.ts";
 
 const MIB = 2 ** 20;
 

@@ -1,7 +1,7 @@
 /** Tests how `jangada doctor` estimates a node's disk writes per day. */
 import { expect, it } from "vitest";
-import { parseMetrics } from "../../../clients/metrics-sample.js";
-import { dailyWriteFindings } from "../../../src/cli/doctor/daily-writes.js";
+import { parseMetrics } from "../../../clients/metrics-sample.ts";
+import { dailyWriteFindings } from "../../../src/cli/doctor/daily-writes.ts";
 
 const HOUSE = { durability: "fsync", isAlone: true, seconds: 1_000, rate: 50, appendRate: 50 };
 

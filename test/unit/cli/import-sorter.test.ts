@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { batchesOf } from "../../../src/cli/import/readings/batches.js";
-import { FileLines } from "../../../src/cli/import/readings/file-lines.js";
-import { type Entry, Sorter } from "../../../src/cli/import/readings/sorter.js";
+import { batchesOf } from "../../../src/cli/import/readings/batches.ts";
+import { FileLines } from "../../../src/cli/import/readings/file-lines.ts";
+import { type Entry, Sorter } from "../../../src/cli/import/readings/sorter.ts";
 
 it("the import's on-disk sorter orders readings by topic, time and line number", () => {
   const values = fc.oneof(fc.integer(), fc.boolean(), fc.constant('é\n"'.repeat(1_000)));

@@ -1,6 +1,6 @@
 /** Tests the InfluxDB line protocol parser. Some titles cite the public bug report that the case comes from. */
 import { expect, it } from "vitest";
-import { parseLineProtocol } from "../../../src/cli/import/influx/line-protocol.js";
+import { parseLineProtocol } from "../../../src/cli/import/influx/line-protocol.ts";
 
 /** Parses the text. Returns [line, measurement, tags, fields] for each point, and [line, cause] for each error. */
 async function parse(text: string, chunkBytes = 1): Promise<unknown[][]> {

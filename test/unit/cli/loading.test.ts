@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { builtFile } from "../../../load/lib/paths.js";
-import { CLIENT_COMMANDS } from "../../../src/cli/client-commands.js";
-import { COMMAND_NAMES, loadCommands } from "../../../src/cli/commands.js";
-import { DEFAULT_DIRECTORY } from "../../../src/cli/remote/local-nodes.js";
-import { SETTINGS } from "../../../src/config/settings.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { builtFile } from "../../../load/lib/paths.ts";
+import { CLIENT_COMMANDS } from "../../../src/cli/client-commands.ts";
+import { COMMAND_NAMES, loadCommands } from "../../../src/cli/commands.ts";
+import { DEFAULT_DIRECTORY } from "../../../src/cli/remote/local-nodes.ts";
+import { SETTINGS } from "../../../src/config/settings.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 /** Returns the URLs of the scripts that the built program loads, which V8's coverage report lists. */
 function scriptsOf(...args: string[]): string[] {

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
-import { memorySetting } from "../../../src/cli/base/memory-setting.js";
-import { loadConfig } from "../../../src/config/config.js";
+import { memorySetting } from "../../../src/cli/base/memory-setting.ts";
+import { loadConfig } from "../../../src/config/config.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "jangada-memory-"));
 const file = join(directory, "jangada.yml");

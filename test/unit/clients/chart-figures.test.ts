@@ -1,20 +1,20 @@
 /** Tests that the figures, dates and labels of the dashboard's charts are true, with and without a factor. */
 import { expect, it } from "vitest";
-import { thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
-import { parseFactor } from "../../../clients/dashboard/src/factor.js";
-import * as steps from "../../../clients/dashboard/src/overview/axis-steps.js";
-import { shownPayload } from "../../../clients/dashboard/src/payload.js";
-import { stepSpan } from "../../../clients/dashboard/src/periods.js";
-import { parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
-import { formatTotal, roundMoney } from "../../../clients/dashboard/src/topic/amounts.js";
-import { chartCsv } from "../../../clients/dashboard/src/topic/csv.js";
-import { barLabelTimes, readingLine, stateLine } from "../../../clients/dashboard/src/topic/lines.js";
-import { loadChartData } from "../../../clients/dashboard/src/topic/series.js";
-import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
-import { whenOf } from "../../../clients/dashboard/src/topic/time-labels.js";
-import { isMeasurement } from "../../../common/changing-fields.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import { linesAs } from "../../../src/cli/sub/sub-lines.js";
+import { thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.ts";
+import { parseFactor } from "../../../clients/dashboard/src/factor.ts";
+import * as steps from "../../../clients/dashboard/src/overview/axis-steps.ts";
+import { shownPayload } from "../../../clients/dashboard/src/payload.ts";
+import { stepSpan } from "../../../clients/dashboard/src/periods.ts";
+import { parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.ts";
+import { formatTotal, roundMoney } from "../../../clients/dashboard/src/topic/amounts.ts";
+import { chartCsv } from "../../../clients/dashboard/src/topic/csv.ts";
+import { barLabelTimes, readingLine, stateLine } from "../../../clients/dashboard/src/topic/lines.ts";
+import { loadChartData } from "../../../clients/dashboard/src/topic/series.ts";
+import { lineOf } from "../../../clients/dashboard/src/topic/stored.ts";
+import { whenOf } from "../../../clients/dashboard/src/topic/time-labels.ts";
+import { isMeasurement } from "../../../common/changing-fields.ts";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import { linesAs } from "../../../src/cli/sub/sub-lines.ts";
 
 const DAY_MS = 86_400_000;
 const pointAt = (time: number, value: number) => ({

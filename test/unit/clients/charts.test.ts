@@ -1,8 +1,8 @@
 /** Tests the dashboard's charts: choosing the default field, requesting and drawing a series, pinning, and detecting images. */
 import { describe, expect, it } from "vitest";
-import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
-import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";
-import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
+import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.ts";
+import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.ts";
+import { hashOf, routeOf } from "../../../clients/dashboard/src/route.ts";
 import {
   barLine,
   overdueAtMs,
@@ -10,11 +10,11 @@ import {
   readingLine,
   stateLine,
   type Vertex,
-} from "../../../clients/dashboard/src/topic/lines.js";
-import { loadChartData, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
-import { changingPaths, sortByInterest } from "../../../common/changing-fields.js";
-import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
-import { rasterOf } from "../../../common/raster.js";
+} from "../../../clients/dashboard/src/topic/lines.ts";
+import { loadChartData, type ReadSeries } from "../../../clients/dashboard/src/topic/series.ts";
+import { changingPaths, sortByInterest } from "../../../common/changing-fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../common/fields.ts";
+import { rasterOf } from "../../../common/raster.ts";
 
 it.each([
   ["temperature", { battery: 97, humidity: 40, temperature: 20 }, { humidity: 41, temperature: 21 }],

@@ -1,6 +1,6 @@
 /** Tests how the chat client tracks who is present, and filters out duplicate messages. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { DuplicateFilter, People } from "../../../clients/chat/protocol.js";
+import { DuplicateFilter, People } from "../../../clients/chat/protocol.ts";
 
 const HERE = "here";
 const hereFor = (seconds: number): string => `here ${seconds}`;

@@ -1,15 +1,15 @@
 /** Tests how the dashboard reads and creates alarm rules. The results are checked with the node's own parser. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
-import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
-import { parsePin } from "../../../clients/dashboard/src/pins.js";
-import { unavailableFields } from "../../../clients/dashboard/src/topic/current.js";
-import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
-import { FieldScanner } from "../../../src/base/fields/scanner.js";
-import { isConsumerName } from "../../../src/base/topic-names/topic-name.js";
-import { Criteria } from "../../../src/state-machine/alarms/criteria.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.ts";
+import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.ts";
+import { parsePin } from "../../../clients/dashboard/src/pins.ts";
+import { unavailableFields } from "../../../clients/dashboard/src/topic/current.ts";
+import { numericFieldsOf, WHOLE } from "../../../common/fields.ts";
+import { FieldScanner } from "../../../src/base/fields/scanner.ts";
+import { isConsumerName } from "../../../src/base/topic-names/topic-name.ts";
+import { Criteria } from "../../../src/state-machine/alarms/criteria.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 
 const RULE = { name: "r", filter: "a/+", silent: null, when: null, for: null, until: null, where: [] };
 const levelsOf = (pin: string, when: string | null, until: string | null = null) =>

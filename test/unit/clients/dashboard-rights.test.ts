@@ -1,10 +1,10 @@
 /** Tests that the dashboard offers a button only where the node would allow its action. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/permissions.js";
-import type { Identity } from "../../../clients/js/src/index.js";
-import { covers } from "../../../src/base/access/filters.js";
-import { filterMatches, isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.js";
+import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/permissions.ts";
+import type { Identity } from "../../../clients/js/src/index.ts";
+import { covers } from "../../../src/base/access/filters.ts";
+import { filterMatches, isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.ts";
 
 const namesOf = (...levels: string[]): fc.Arbitrary<string> =>
   fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((chosen) => chosen.join("/"));

@@ -1,11 +1,11 @@
 /** Tests how the dashboard rewords the node's errors, reads a webhook's retries, and links to other members. */
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { otherMembers } from "../../../clients/dashboard/src/app/members.js";
-import { commaWarnings, webhookOf } from "../../../clients/dashboard/src/consumers/webhook-input.js";
-import { inPageWords, withFieldLabel } from "../../../clients/dashboard/src/wording.js";
-import { JangadaError } from "../../../src/base/errors.js";
-import { MemberUrls } from "../../../src/services/overview/members/member-urls.js";
+import { otherMembers } from "../../../clients/dashboard/src/app/members.ts";
+import { commaWarnings, webhookOf } from "../../../clients/dashboard/src/consumers/webhook-input.ts";
+import { inPageWords, withFieldLabel } from "../../../clients/dashboard/src/wording.ts";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { MemberUrls } from "../../../src/services/overview/members/member-urls.ts";
 
 it.each([
   "no_leader",

@@ -1,12 +1,12 @@
 /** Tests the dashboard's logic without a browser: URL routes, commands to copy, payload display, metrics and number formatting. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js";
-import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
-import { shownPayload } from "../../../clients/dashboard/src/payload.js";
-import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
-import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
-import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
+import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.ts";
+import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.ts";
+import { shownPayload } from "../../../clients/dashboard/src/payload.ts";
+import { hashOf, routeOf } from "../../../clients/dashboard/src/route.ts";
+import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.ts";
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.ts";
 
 describe("the URL fragment", () => {
   it.each([

@@ -6,9 +6,9 @@ import {
   DEVICE_TYPES,
   type DeviceType,
   grantsOf,
-} from "../../../clients/dashboard/src/access/device-types.js";
-import { mqttAddressOf } from "../../../clients/dashboard/src/command-lines.js";
-import { repositoryRoot } from "../../../load/lib/paths.js";
+} from "../../../clients/dashboard/src/access/device-types.ts";
+import { mqttAddressOf } from "../../../clients/dashboard/src/command-lines.ts";
+import { repositoryRoot } from "../../../load/lib/paths.ts";
 
 it("the device types have exactly the grants in docs/devices/home.md", () => {
   const page = readFileSync(join(repositoryRoot(), "docs/devices/home.md"), "utf8");

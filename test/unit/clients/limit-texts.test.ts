@@ -5,8 +5,8 @@ import {
   ownBytesOf,
   ruleWarningText,
   sizeText,
-} from "../../../clients/dashboard/src/retention/limit-texts.js";
-import { topicWarnings } from "../../../src/services/retention/rule-advice.js";
+} from "../../../clients/dashboard/src/retention/limit-texts.ts";
+import { topicWarnings } from "../../../src/services/retention/rule-advice.ts";
 
 it("a topic's own limits are read with their units", () => {
   expect(["10y", "36 hours", ""].map(ownAgeMsOf)).toEqual([3_650 * 86_400_000, 36 * 3_600_000, null]);

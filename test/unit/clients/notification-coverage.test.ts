@@ -1,7 +1,7 @@
 /** Tests the dashboard's summary of which notifications cover an alarm rule. */
 import { expect, it } from "vitest";
-import { coverageOf, isNotification } from "../../../clients/dashboard/src/consumers/coverage.js";
-import type { Consumer } from "../../../clients/js/src/wire.js";
+import { coverageOf, isNotification } from "../../../clients/dashboard/src/consumers/coverage.ts";
+import type { Consumer } from "../../../clients/js/src/wire.ts";
 
 const PHONE = {
   name: "phone",

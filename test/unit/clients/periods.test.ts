@@ -1,12 +1,12 @@
 /** Tests the time periods of the dashboard's charts: date arithmetic, labels, reloading and the CSV download. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { parsePeriod, periodText, roundPeriod, shiftPeriod } from "../../../clients/dashboard/src/periods.js";
-import { conditionsOf, parsePin, pinOf } from "../../../clients/dashboard/src/pins.js";
-import { periodStepFor } from "../../../clients/dashboard/src/ranges.js";
-import { routeOf } from "../../../clients/dashboard/src/route.js";
-import { chartCsv, csvFileName } from "../../../clients/dashboard/src/topic/csv.js";
-import { reloadDelayMs } from "../../../clients/dashboard/src/topic/reloading.js";
-import { timeLabels } from "../../../clients/dashboard/src/topic/time-labels.js";
+import { parsePeriod, periodText, roundPeriod, shiftPeriod } from "../../../clients/dashboard/src/periods.ts";
+import { conditionsOf, parsePin, pinOf } from "../../../clients/dashboard/src/pins.ts";
+import { periodStepFor } from "../../../clients/dashboard/src/ranges.ts";
+import { routeOf } from "../../../clients/dashboard/src/route.ts";
+import { chartCsv, csvFileName } from "../../../clients/dashboard/src/topic/csv.ts";
+import { reloadDelayMs } from "../../../clients/dashboard/src/topic/reloading.ts";
+import { timeLabels } from "../../../clients/dashboard/src/topic/time-labels.ts";
 
 const HOUR_MS = 3_600_000;
 

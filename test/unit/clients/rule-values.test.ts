@@ -1,7 +1,7 @@
 /** Tests that the form of an alarm rule loses none of the rule's settings. */
 import { expect, it } from "vitest";
-import { settingsOfForm, valuesOfRule } from "../../../clients/dashboard/src/alarms/rule-values.js";
-import type { AlarmRule } from "../../../clients/js/src/wire.js";
+import { settingsOfForm, valuesOfRule } from "../../../clients/dashboard/src/alarms/rule-values.ts";
+import type { AlarmRule } from "../../../clients/js/src/wire.ts";
 
 const EMPTY = { silent: null, when: null, for: null, until: null, where: [] };
 

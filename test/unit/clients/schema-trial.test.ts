@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Schemas } from "../../../clients/js/src/administration/schemas.js";
+import { Schemas } from "../../../clients/js/src/administration/schemas.ts";
 
 it("schemas.check follows next to the end, and keeps one example for each reason", async () => {
   const example = (id: string, reason: string) => ({ kind: "message", topic: "a", id, reason }) as const;

@@ -1,13 +1,13 @@
 /** Tests the logic of the dashboard's topic page: fields, payload diffs, permissions and history paging. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { overlaps } from "../../../clients/dashboard/src/permissions.js";
-import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
-import { MessageList } from "../../../clients/dashboard/src/topic/feed.js";
-import { topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
-import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.js";
-import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
-import { flattenJsonFields, numericFieldsOf, parseNumericValue, WHOLE } from "../../../common/fields.js";
+import { overlaps } from "../../../clients/dashboard/src/permissions.ts";
+import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.ts";
+import { MessageList } from "../../../clients/dashboard/src/topic/feed.ts";
+import { topicWithin } from "../../../clients/dashboard/src/topic/filters.ts";
+import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.ts";
+import { lineOf } from "../../../clients/dashboard/src/topic/stored.ts";
+import { flattenJsonFields, numericFieldsOf, parseNumericValue, WHOLE } from "../../../common/fields.ts";
 
 describe("the fields of a payload", () => {
   it("are listed by path, with numbers exactly as published", () => {

@@ -1,9 +1,9 @@
 /** Tests clients that compete to update one value, using a fake node and simulated time. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { JangadaError } from "../../../clients/js/src/base/errors.js";
-import { ContentionBackoff } from "../../../clients/js/src/publishing/contention-backoff.js";
-import type { Ask } from "../../../clients/js/src/publishing/transactions.js";
-import { update } from "../../../clients/js/src/publishing/values.js";
+import { JangadaError } from "../../../clients/js/src/base/errors.ts";
+import { ContentionBackoff } from "../../../clients/js/src/publishing/contention-backoff.ts";
+import type { Ask } from "../../../clients/js/src/publishing/transactions.ts";
+import { update } from "../../../clients/js/src/publishing/values.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });

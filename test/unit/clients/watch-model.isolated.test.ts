@@ -1,7 +1,7 @@
 /** Runs a few hundred programs of the model test of `watch`. `npm run watch-model` runs more, and replays a seed. */
 import { expect, it } from "vitest";
-import { loadBuilds } from "../../watch-model/builds.js";
-import { violationsOf } from "../../watch-model/model.js";
+import { loadBuilds } from "../../watch-model/builds.ts";
+import { violationsOf } from "../../watch-model/model.ts";
 
 it("keeps the rules of watch in generated programs", async () => {
   const builds = await loadBuilds();

@@ -1,7 +1,7 @@
 /** Runs a few hundred programs of the client's model test. `npm run client-model` runs more, and replays a seed. */
 import { expect, it } from "vitest";
-import { loadClient } from "../../client-model/load-client.js";
-import { violationsOf } from "../../client-model/model.js";
+import { loadClient } from "../../client-model/load-client.ts";
+import { violationsOf } from "../../client-model/model.ts";
 
 const PROGRAMS = 500;
 

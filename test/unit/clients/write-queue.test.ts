@@ -1,8 +1,8 @@
 /** Tests the order of a client's queued writes, and the limits on how many may wait. */
 import { expect, it } from "vitest";
-import { Author } from "../../../clients/js/src/credentials/author.js";
-import { Callers } from "../../../clients/js/src/credentials/callers.js";
-import { queueFull, WAITING_MAX, WriteQueue } from "../../../clients/js/src/writes/write-queue.js";
+import { Author } from "../../../clients/js/src/credentials/author.ts";
+import { Callers } from "../../../clients/js/src/credentials/callers.ts";
+import { queueFull, WAITING_MAX, WriteQueue } from "../../../clients/js/src/writes/write-queue.ts";
 
 it.each([
   ["writes", WAITING_MAX, 0],

@@ -1,11 +1,11 @@
 /** Tests RPCs to peers, which end with the callee's response, its error, or a timeout. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
-import type { Calls } from "../../../cluster/calls.js";
-import type { ResponseFrame } from "../../../cluster/transport/transport.js";
-import { invariantError } from "../../../common/errors.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
+import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.ts";
+import type { Calls } from "../../../cluster/calls.ts";
+import type { ResponseFrame } from "../../../cluster/transport/transport.ts";
+import { invariantError } from "../../../common/errors.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
 
 const SECOND = { timeoutMs: 1_000 };
 

@@ -1,9 +1,9 @@
 /** Tests finding the cluster version that all members support. A member that reports none blocks an upgrade. */
 import { beforeEach, expect, test } from "vitest";
-import { ClusterVersions } from "../../../cluster/cluster-versions.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker } from "../../support/memory-group.js";
-import { outcomeOf } from "../../support/played-member.js";
+import { ClusterVersions } from "../../../cluster/cluster-versions.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker } from "../../support/memory-group.ts";
+import { outcomeOf } from "../../support/played-member.ts";
 
 let ticker: HandTicker;
 let peers: CallingPeers;

@@ -1,8 +1,8 @@
 /** Tests when a commit notice (an append without entries) is sent at once, delayed or dropped. */
 import { beforeEach, expect, test } from "vitest";
-import { EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
-import { CommitNotices } from "../../../cluster/commit-notices.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { EntryKind, type PeerMessage } from "../../../cluster/base/types.ts";
+import { CommitNotices } from "../../../cluster/commit-notices.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const NOTICE: PeerMessage = {
   ...{ kind: 3, to: "2", from: "1", term: 2, logTerm: 2, index: 5, entries: [], commit: 5 },

@@ -1,8 +1,8 @@
 /** Tests that no committed entry is lost when members of an in-memory Raft group restart from older copies of their logs. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { command, leads, type Member, MemoryGroup } from "../../support/memory-group.js";
-import type { MemoryLogImage } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { command, leads, type Member, MemoryGroup } from "../../support/memory-group.ts";
+import type { MemoryLogImage } from "../../support/memory-log.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 /** A number of ticks that is long enough for several elections. */
 const TICKS = 100;

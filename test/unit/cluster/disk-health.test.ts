@@ -1,8 +1,8 @@
 /** Tests how log writes are classified as slow or hung. */
 import { beforeEach, expect, it } from "vitest";
-import { DiskHealth } from "../../../cluster/disk-health.js";
-import { ElectionTicks } from "../../../cluster/election-ticks.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { DiskHealth } from "../../../cluster/disk-health.ts";
+import { ElectionTicks } from "../../../cluster/election-ticks.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let health: DiskHealth;

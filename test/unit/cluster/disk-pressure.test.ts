@@ -6,9 +6,9 @@ import {
   type MemberDisk,
   type MemberMemory,
   type Space,
-} from "../../../cluster/disk-pressure.js";
-import { type Member, MemoryGroup } from "../../support/memory-group.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+} from "../../../cluster/disk-pressure.ts";
+import { type Member, MemoryGroup } from "../../support/memory-group.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 const PLENTY = 1e9;

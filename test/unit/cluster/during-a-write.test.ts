@@ -1,9 +1,9 @@
 /** Tests what three members do while a log write is in progress. */
 import { expect, onTestFinished, test } from "vitest";
-import { EMPTY_CONF_STATE, MSG_HEARTBEAT } from "../../../cluster/base/types.js";
-import { command, leads, type Member, MemoryGroup, turnOfLoop } from "../../support/memory-group.js";
-import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { EMPTY_CONF_STATE, MSG_HEARTBEAT } from "../../../cluster/base/types.ts";
+import { command, leads, type Member, MemoryGroup, turnOfLoop } from "../../support/memory-group.ts";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 

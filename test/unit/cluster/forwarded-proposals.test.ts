@@ -1,6 +1,6 @@
 /** Tests how the leader queues the proposals that followers forward to it. */
 import { beforeEach, expect, test } from "vitest";
-import { ForwardedProposals } from "../../../cluster/forwarded-proposals.js";
+import { ForwardedProposals } from "../../../cluster/forwarded-proposals.ts";
 
 let appended: string[][];
 let warned: string[];

@@ -1,8 +1,8 @@
 /** Tests Raft groups that change while running: growth, replacement of every member, leadership transfer, one-way link failures. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 

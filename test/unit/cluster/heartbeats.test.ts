@@ -1,7 +1,7 @@
 /** Tests which heartbeats are sent and which are skipped. */
 import { expect, test } from "vitest";
-import { EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
-import { Heartbeats } from "../../../cluster/heartbeats.js";
+import { EntryKind, type PeerMessage } from "../../../cluster/base/types.ts";
+import { Heartbeats } from "../../../cluster/heartbeats.ts";
 
 const HEARTBEAT: PeerMessage = {
   ...{ kind: 8, to: "2", from: "1", term: 2, logTerm: 0, index: 0, entries: [], commit: 5 },

@@ -1,8 +1,8 @@
 /** Tests which peers are admitted, and the reason given for each refusal. */
 import { describe, expect, test } from "vitest";
-import { EMPTY_ROSTER, type Roster } from "../../../cluster/base/types.js";
-import { KnownPeers } from "../../../cluster/known-peers.js";
-import type { PeerIdentity } from "../../../cluster/transport/handshake.js";
+import { EMPTY_ROSTER, type Roster } from "../../../cluster/base/types.ts";
+import { KnownPeers } from "../../../cluster/known-peers.ts";
+import type { PeerIdentity } from "../../../cluster/transport/handshake.ts";
 
 const member = (tag: string) => ({ peer: "h:1", tag, wantsVote: true });
 const ROSTER: Roster = {

@@ -1,17 +1,17 @@
 /** Tests the transfer of snapshots with many files, between stores on simulated disks. */
 import { expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
-import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import { isOutgrown } from "../../../src/replica/applying/outgrown-snapshot.js";
-import { storeFileName } from "../../../src/store/messages/format/segment-format.js";
-import { isSealedFile } from "../../../src/store/snapshot-files.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { contentOf } from "../contracts/snapshot-store.contract.js";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.ts";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.ts";
+import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.ts";
+import { isOutgrown } from "../../../src/replica/applying/outgrown-snapshot.ts";
+import { storeFileName } from "../../../src/store/messages/format/segment-format.ts";
+import { isSealedFile } from "../../../src/store/snapshot-files.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { contentOf } from "../contracts/snapshot-store.contract.ts";
 
 const SNAPSHOT_MESSAGE = 7;
 const FILE_BYTES = 100;

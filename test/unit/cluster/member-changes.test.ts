@@ -1,10 +1,10 @@
 /** Tests membership changes, which any node can request and the leader makes one at a time. */
 import { beforeEach, describe, expect, test } from "vitest";
-import type { MembershipChange } from "../../../cluster/base/types.js";
-import type { MemberChanges } from "../../../cluster/member-changes.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
-import { member, outcomeOf, PlayedMember } from "../../support/played-member.js";
+import type { MembershipChange } from "../../../cluster/base/types.ts";
+import type { MemberChanges } from "../../../cluster/member-changes.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
+import { member, outcomeOf, PlayedMember } from "../../support/played-member.ts";
 
 let ticker: HandTicker;
 let peers: CallingPeers;

@@ -1,8 +1,8 @@
 /** Tests the leader's background maintenance: recording members' directory ids and addresses, and promoting learners. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
-import { member, outcomeOf, PlayedMember, rosterOf } from "../../support/played-member.js";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
+import { member, outcomeOf, PlayedMember, rosterOf } from "../../support/played-member.ts";
 
 let ticker: HandTicker;
 let peers: CallingPeers;

@@ -1,11 +1,11 @@
 /** Tests how the leader replaces a member when it finds an empty node at that member's address. */
 import { beforeEach, expect, test } from "vitest";
-import { nextReplacementId } from "../../../cluster/base/replacement-ids.js";
-import { KnownPeers } from "../../../cluster/known-peers.js";
-import type { PeerIdentity, ProbeResult } from "../../../cluster/transport/handshake.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
-import { member, PlayedMember, rosterOf } from "../../support/played-member.js";
+import { nextReplacementId } from "../../../cluster/base/replacement-ids.ts";
+import { KnownPeers } from "../../../cluster/known-peers.ts";
+import type { PeerIdentity, ProbeResult } from "../../../cluster/transport/handshake.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
+import { member, PlayedMember, rosterOf } from "../../support/played-member.ts";
 
 const EMPTY: PeerIdentity = { id: "2", clusterId: "", tag: "new", address: "h2:1", empty: "wiped" };
 let leader: PlayedMember;

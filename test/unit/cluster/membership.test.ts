@@ -1,7 +1,7 @@
 /** Tests looking up the membership at a log index, across changes and compaction. */
 import { describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type Roster, type RosterMember } from "../../../cluster/base/types.js";
-import { RaftMembership } from "../../../cluster/membership.js";
+import { EMPTY_CONF_STATE, type Roster, type RosterMember } from "../../../cluster/base/types.ts";
+import { RaftMembership } from "../../../cluster/membership.ts";
 
 const of = (...voters: string[]) => ({ ...EMPTY_CONF_STATE, voters });
 

@@ -1,10 +1,10 @@
 /** Tests that Raft messages round-trip through their binary encoding, and that invalid input is rejected. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.js";
-import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.js";
-import { anyText } from "../../support/any-text.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.ts";
+import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.ts";
+import { anyText } from "../../support/any-text.ts";
 
 const integer = fc.maxSafeNat();
 const id = fc.stringMatching(/^[1-9][0-9]{0,5}$/);

@@ -1,8 +1,8 @@
 /** Tests from which index the other members still need the leader's log. */
 import { expect, test } from "vitest";
-import type { MemberProgress } from "../../../cluster/engine/patches/engine-state.js";
-import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
-import { neededFrom } from "../../../cluster/snapshot-keeper.js";
+import type { MemberProgress } from "../../../cluster/engine/patches/engine-state.ts";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.ts";
+import { neededFrom } from "../../../cluster/snapshot-keeper.ts";
 
 const at = (match: number, awaitsSnapshot = false): MemberProgress => ({ match, awaitsSnapshot });
 

@@ -1,9 +1,9 @@
 /** Tests the Ready loop with in-memory stores: one and three voters, restarts, snapshots, and writing before applying. */
 import { afterEach, describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../cluster/base/types.js";
-import type { LogAppend } from "../../../cluster/log/log-store.js";
-import type { CrashPoint } from "../../../cluster/ready-loop.js";
-import { CountingMachine } from "../../support/counting-machine.js";
+import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../cluster/base/types.ts";
+import type { LogAppend } from "../../../cluster/log/log-store.ts";
+import type { CrashPoint } from "../../../cluster/ready-loop.ts";
+import { CountingMachine } from "../../support/counting-machine.ts";
 import {
   command,
   LIMITS,
@@ -11,9 +11,9 @@ import {
   type Member,
   MemoryGroup,
   type Overrides,
-} from "../../support/memory-group.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+} from "../../support/memory-group.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const groups: MemoryGroup[] = [];
 

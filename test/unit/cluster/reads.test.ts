@@ -1,10 +1,10 @@
 /** Tests linearizable reads (Raft's ReadIndex) on the leader and on followers, including timeouts and elections. */
 import { beforeEach, describe, expect, test } from "vitest";
-import type { ClusterError } from "../../../cluster/base/errors.js";
-import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
-import { Reads } from "../../../cluster/reads.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";
+import type { ClusterError } from "../../../cluster/base/errors.ts";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.ts";
+import { Reads } from "../../../cluster/reads.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.ts";
 
 interface Reader {
   readonly reads: Reads;

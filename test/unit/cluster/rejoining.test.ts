@@ -1,6 +1,6 @@
 /** Tests members that rejoin after a compaction, a leader change or a restart, or that start without the founding entry. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { LogAppend } from "../../../cluster/log/log-store.js";
+import type { LogAppend } from "../../../cluster/log/log-store.ts";
 import {
   command,
   LIMITS,
@@ -9,10 +9,10 @@ import {
   MemoryGroup,
   type Overrides,
   peerOf,
-} from "../../support/memory-group.js";
-import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
-import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+} from "../../support/memory-group.ts";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.ts";
+import type { MemorySnapshot } from "../../support/memory-snapshot-store.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 /** These limits cause frequent snapshots, so an absent member delays log compaction only briefly. */

@@ -1,8 +1,8 @@
 /** Tests which way a monitoring call takes to a member. */
 import { expect, test } from "vitest";
-import { Calls } from "../../../cluster/calls.js";
-import { RelayedCalls } from "../../../cluster/relayed-calls.js";
-import type { PeerView } from "../../../cluster/transport/transport.js";
+import { Calls } from "../../../cluster/calls.ts";
+import { RelayedCalls } from "../../../cluster/relayed-calls.ts";
+import type { PeerView } from "../../../cluster/transport/transport.ts";
 
 function peer(id: string, isUp: boolean, isControlUp: boolean): PeerView {
   return { id, addresses: [], isAlive: true, link: { isUp, isControlUp, recentLosses: 0, downMs: 0 } };

@@ -1,10 +1,10 @@
 /** Tests that after a removal the remaining members can form a quorum, even if they all restart. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { EntryKind } from "../../../cluster/base/types.js";
-import { changeOf } from "../../../cluster/log/change-data.js";
-import { leads, type Member, MemoryGroup } from "../../support/memory-group.js";
-import { emptyLogImage, MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { EntryKind } from "../../../cluster/base/types.ts";
+import { changeOf } from "../../../cluster/log/change-data.ts";
+import { leads, type Member, MemoryGroup } from "../../support/memory-group.ts";
+import { emptyLogImage, MemoryLog, type MemoryLogImage } from "../../support/memory-log.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 let group: MemoryGroup;
 let again: MemoryGroup;

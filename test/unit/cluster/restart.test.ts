@@ -6,12 +6,12 @@ import {
   EMPTY_HARD_STATE,
   EntryKind,
   type SnapshotMeta,
-} from "../../../cluster/base/types.js";
-import { RaftMembership } from "../../../cluster/membership.js";
-import { restart } from "../../../cluster/restart.js";
-import { CountingMachine } from "../../support/counting-machine.js";
-import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
-import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
+} from "../../../cluster/base/types.ts";
+import { RaftMembership } from "../../../cluster/membership.ts";
+import { restart } from "../../../cluster/restart.ts";
+import { CountingMachine } from "../../support/counting-machine.ts";
+import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.ts";
+import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
 
 const conf = (...voters: string[]): ConfState => ({
   ...EMPTY_CONF_STATE,

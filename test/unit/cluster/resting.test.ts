@@ -1,8 +1,8 @@
 /** Tests members whose state machine asks for a pause (`rest`) between entries. */
 import { expect, it, onTestFinished } from "vitest";
-import { CountingMachine } from "../../support/counting-machine.js";
-import { command, leads, MemoryGroup } from "../../support/memory-group.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { CountingMachine } from "../../support/counting-machine.ts";
+import { command, leads, MemoryGroup } from "../../support/memory-group.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 

@@ -1,11 +1,11 @@
 /** Tests members that catch up: a leader with a slow disk keeps serving, reports progress, and never commits its own removal. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { RaftEntry } from "../../../cluster/base/types.js";
-import { pause } from "../../../cluster/calls.js";
-import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
-import { command, LIMITS, leads, type Member, MemoryGroup, TICK_MS } from "../../support/memory-group.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import type { RaftEntry } from "../../../cluster/base/types.ts";
+import { pause } from "../../../cluster/calls.ts";
+import type { MemberCatchUp } from "../../../cluster/catch-ups.ts";
+import { command, LIMITS, leads, type Member, MemoryGroup, TICK_MS } from "../../support/memory-group.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const IDS = ["1", "2", "3"];
 const ENTRY_BYTES = 256 * 1024;

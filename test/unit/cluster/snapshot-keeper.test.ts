@@ -1,13 +1,13 @@
 /** Tests when snapshots are taken, and how far the log is then compacted. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
-import { RaftMembership } from "../../../cluster/membership.js";
-import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.js";
-import { CountingMachine } from "../../support/counting-machine.js";
-import { turnOfLoop } from "../../support/memory-group.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
+import { ClusterError } from "../../../cluster/base/errors.ts";
+import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.ts";
+import { RaftMembership } from "../../../cluster/membership.ts";
+import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.ts";
+import { CountingMachine } from "../../support/counting-machine.ts";
+import { turnOfLoop } from "../../support/memory-group.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
 
 const CONF = { ...EMPTY_CONF_STATE, voters: ["1", "2", "3"] };
 /** The payload size that makes an entry take 100 bytes of the log, including its framing. */

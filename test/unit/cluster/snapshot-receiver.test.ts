@@ -1,13 +1,13 @@
 /** Tests how a snapshot receiver reports abandoned transfers, and when it stops waiting for a sender. */
 import { beforeEach, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
-import type { Calls } from "../../../cluster/calls.js";
-import { plainMeta } from "../../../cluster/log/snapshot-meta.js";
-import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
-import { SNAPSHOT_METHODS } from "../../../cluster/snapshot-sender.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.ts";
+import type { Calls } from "../../../cluster/calls.ts";
+import { plainMeta } from "../../../cluster/log/snapshot-meta.ts";
+import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.ts";
+import { SNAPSHOT_METHODS } from "../../../cluster/snapshot-sender.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.ts";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
 
 let ticker: HandTicker;
 let peers: CallingPeers;

@@ -1,11 +1,11 @@
 /** Tests how the sender tracks a snapshot that it has offered to a peer. */
 import { expect, test } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import { Calls } from "../../../cluster/calls.js";
-import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { turnOfLoop } from "../../support/memory-group.js";
-import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import { Calls } from "../../../cluster/calls.ts";
+import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
+import { turnOfLoop } from "../../support/memory-group.ts";
+import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
 
 async function sender(maySend = async () => true): Promise<{
   readonly sender: SnapshotSender;

@@ -1,13 +1,13 @@
 /** Tests snapshot transfers over lossy RPCs. The snapshot arrives intact, or the transfer is abandoned and reported. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
-import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
-import { SNAPSHOT_CHUNK_BYTES, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import { CallingPeers, type SentFrame } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
-import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { contentOf } from "../contracts/snapshot-store.contract.js";
+import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.ts";
+import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.ts";
+import { SNAPSHOT_CHUNK_BYTES, SnapshotSender } from "../../../cluster/snapshot-sender.ts";
+import { CallingPeers, type SentFrame } from "../../support/calling-peers.ts";
+import { HandTicker, turnOfLoop } from "../../support/memory-group.ts";
+import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { contentOf } from "../contracts/snapshot-store.contract.ts";
 
 const SNAPSHOT_MESSAGE = 7;
 

@@ -1,9 +1,9 @@
 /** Tests that followers replace a leader that sends heartbeats but cannot commit, and only such a leader. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeFrame } from "../../../cluster/transport/frame-codec.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { command, LIMITS, leads, type Member, MemoryGroup } from "../../support/memory-group.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
+import { encodeFrame } from "../../../cluster/transport/frame-codec.ts";
+import type { PeerFrame } from "../../../cluster/transport/transport.ts";
+import { command, LIMITS, leads, type Member, MemoryGroup } from "../../support/memory-group.ts";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
 
 const TIMEOUT = LIMITS.electionTicks;
 const LARGE = command("x".repeat(3_000));

@@ -5,9 +5,9 @@ import {
   EntryKind,
   type MembershipChange,
   type RaftEntry,
-} from "../../../cluster/base/types.js";
-import { tagsInLog } from "../../../cluster/restart.js";
-import { MemoryLog } from "../../support/memory-log.js";
+} from "../../../cluster/base/types.ts";
+import { tagsInLog } from "../../../cluster/restart.ts";
+import { MemoryLog } from "../../support/memory-log.ts";
 
 const member = (tag: string) => ({ peer: `host-${tag}:7000`, tag, wantsVote: true });
 

@@ -1,9 +1,9 @@
 /** Tests the leader's poll of the voters' wall clocks. A silent voter is ignored, and waiting for it does not skew the result. */
 import { beforeEach, expect, test } from "vitest";
-import { WallClocks } from "../../../cluster/wall-clocks.js";
-import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker } from "../../support/memory-group.js";
-import { outcomeOf } from "../../support/played-member.js";
+import { WallClocks } from "../../../cluster/wall-clocks.ts";
+import { CallingPeers } from "../../support/calling-peers.ts";
+import { HandTicker } from "../../support/memory-group.ts";
+import { outcomeOf } from "../../support/played-member.ts";
 
 const VOTERS = ["1", "2", "3"];
 

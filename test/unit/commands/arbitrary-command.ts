@@ -1,8 +1,8 @@
 /** Random commands and envelopes for property tests. */
 import fc from "fast-check";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { ALARM_VERDICTS } from "../../../src/state-machine/alarms/commands.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { ALARM_VERDICTS } from "../../../src/state-machine/alarms/commands.ts";
 import type {
   Command,
   Envelope,
@@ -13,11 +13,11 @@ import type {
   SubscriptionOptions,
   TickCommand,
   Will,
-} from "../../../src/state-machine/command.js";
-import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { fatalCodeOf } from "../../support/fatal-code.js";
-import { withSchedules } from "./arbitrary-delays.js";
+} from "../../../src/state-machine/command.ts";
+import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { fatalCodeOf } from "../../support/fatal-code.ts";
+import { withSchedules } from "./arbitrary-delays.ts";
 
 const safeNumber = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));

@@ -2,12 +2,12 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
-import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
+import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command, SessionProgress } from "../../../src/state-machine/command.ts";
+import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.ts";
 
 const PROGRESS: SessionProgress = {
   session: 1,

@@ -1,11 +1,11 @@
 /** Tests that a full disk does not block the commands that free space or end something. */
 import { describe, expect, test } from "vitest";
-import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
-import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { open } from "../state-machine/session-script.js";
-import { publishOf } from "./arbitrary-command.js";
+import type { Command, PublishCommand } from "../../../src/state-machine/command.ts";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { open } from "../state-machine/session-script.ts";
+import { publishOf } from "./arbitrary-command.ts";
 
 const OF_SESSION = { session: 1, epoch: 1 };
 

@@ -4,19 +4,19 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import type {
   Envelope,
   SessionProgress,
   SubscriptionOptions,
   Will,
-} from "../../../src/state-machine/command.js";
-import { change, EVERY_KIND, TOKEN } from "../access/changes.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { open, progress } from "../state-machine/session-script.js";
-import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
+} from "../../../src/state-machine/command.ts";
+import { change, EVERY_KIND, TOKEN } from "../access/changes.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { open, progress } from "../state-machine/session-script.ts";
+import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.ts";
 
 /** Each case has a line in both envelopes-v1.txt and envelopes-v2.txt. */
 const SINCE_1: Record<string, Envelope> = {

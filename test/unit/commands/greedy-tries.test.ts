@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { OUT_OF_REACH, TRIES } from "../../../load/campaigns/greedy/tries.js";
-import { FEATURES } from "../../../src/state-machine/features.js";
+import { OUT_OF_REACH, TRIES } from "../../../load/campaigns/greedy/tries.ts";
+import { FEATURES } from "../../../src/state-machine/features.ts";
 
 it("the resource exhaustion campaign covers every kind of command that an ordinary user can send", () => {
   const declared = FEATURES.flatMap((feature) => Object.keys(Reflect.get(feature, "commands")));

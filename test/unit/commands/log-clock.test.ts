@@ -1,10 +1,10 @@
 /** Tests the clock that timestamps log entries. It advances with the monotonic clock, and ignores wall clock jumps. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { boundsOf } from "../../../cluster/wall-clocks.js";
-import type { ClockPoll } from "../../../common/log-time.js";
-import { LogClock } from "../../../src/commands/log-clock.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { boundsOf } from "../../../cluster/wall-clocks.ts";
+import type { ClockPoll } from "../../../common/log-time.ts";
+import { LogClock } from "../../../src/commands/log-clock.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const START_MS = 1_780_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -3,10 +3,10 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, w
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, test } from "vitest";
-import { ConfigError } from "../../../src/base/errors.js";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import { joinPeer, type PeerChoices, peerSettings, splitPeer } from "../../../src/config/peer-address.js";
-import { isReadableByOthers, readClusterSecret } from "../../../src/config/secret-file.js";
+import { ConfigError } from "../../../src/base/errors.ts";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { joinPeer, type PeerChoices, peerSettings, splitPeer } from "../../../src/config/peer-address.ts";
+import { isReadableByOthers, readClusterSecret } from "../../../src/config/secret-file.ts";
 
 function load(argv: readonly string[], file = ""): ServeConfig {
   const config = loadConfig({ argv: ["--config=f", ...argv], environment: {}, readFile: () => file });

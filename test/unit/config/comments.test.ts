@@ -1,6 +1,6 @@
 /** Tests that a deny-subscribe rule with the MQTT wildcard `#` is not silently lost, although `#` starts a comment in YAML. */
 import { expect, it, test } from "vitest";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
 
 function load(file: string): ServeConfig | "help" {
   return loadConfig({ argv: ["--config", "f"], environment: {}, readFile: () => file });

@@ -1,20 +1,20 @@
 /** Tests loading the configuration. Flags override environment variables, which override the file. Each error is a single line. */
 
 import { describe, expect, it, test } from "vitest";
-import { formatDurationMs, formatExactBytes, parseBytes, readDuration } from "../../../common/units.js";
-import { ConfigError } from "../../../src/base/errors.js";
+import { formatDurationMs, formatExactBytes, parseBytes, readDuration } from "../../../common/units.ts";
+import { ConfigError } from "../../../src/base/errors.ts";
 import {
   type ConfigSources,
   defaultConfig,
   loadConfig,
   type ServeConfig,
-} from "../../../src/config/config.js";
-import { settingsHelp } from "../../../src/config/help.js";
-import { isLoopback } from "../../../src/config/hosts.js";
-import { nearestWord } from "../../../src/config/nearest.js";
-import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { also, other } from "./values.js";
+} from "../../../src/config/config.ts";
+import { settingsHelp } from "../../../src/config/help.ts";
+import { isLoopback } from "../../../src/config/hosts.ts";
+import { nearestWord } from "../../../src/config/nearest.ts";
+import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { also, other } from "./values.ts";
 
 /** `files` maps paths to contents. No other file exists. */
 function load(

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { readClusterSecret } from "../../../src/config/secret-file.js";
+import { readClusterSecret } from "../../../src/config/secret-file.ts";
 
 const SECRET = "0123456789abcdef";
 const utf16 = (text: string): Buffer => Buffer.from(text, "utf16le");

@@ -1,7 +1,7 @@
 /** Tests on which addresses a node starts open, and which names --http-hosts accepts. */
 import { expect, test } from "vitest";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import { startsOpen } from "../../../src/config/hosts.js";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { startsOpen } from "../../../src/config/hosts.ts";
 
 test.each([
   ["", true],

@@ -1,6 +1,6 @@
 /** Tests that `--cors-origins` converts each origin to the form that browsers send, so that the two can be compared. */
 import { expect, test } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
+import { loadConfig } from "../../../src/config/config.ts";
 
 const load = (origins: string): unknown =>
   loadConfig({ argv: ["--cors-origins", origins], environment: {}, readFile: () => "" });

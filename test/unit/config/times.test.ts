@@ -1,6 +1,6 @@
 /** Tests the upper limits of interval settings. In Node, a timer with too long a delay would fire every millisecond. */
 import { expect, it } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
+import { loadConfig } from "../../../src/config/config.ts";
 
 /** A timer's delay is limited to 31 bits of milliseconds. */
 const TIMER_MS_MAX = 2 ** 31 - 1;

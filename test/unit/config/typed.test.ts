@@ -1,9 +1,9 @@
 /** Tests settings in the forms that people type. Each must be understood, rejected, or accepted with a warning. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { nodeConfig } from "../../../src/cli/serve/serve.js";
-import { loadConfig } from "../../../src/config/config.js";
-import { emptyFolder } from "../../integration/cli/pseudo-terminal.js";
+import { nodeConfig } from "../../../src/cli/serve/serve.ts";
+import { loadConfig } from "../../../src/config/config.ts";
+import { emptyFolder } from "../../integration/cli/pseudo-terminal.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

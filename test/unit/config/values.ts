@@ -1,4 +1,4 @@
-import type { ServeConfig } from "../../../src/config/config.js";
+import type { ServeConfig } from "../../../src/config/config.ts";
 
 /** Gives each setting a non-default value, as text and in parsed form. Tests pass it as a flag, a variable and a file key. */
 export const other: { readonly [Key in keyof ServeConfig]: readonly [string, ServeConfig[Key]] } = {

@@ -1,6 +1,6 @@
 /** Tests that the variables which Kubernetes injects for a Service named jangada are not mistaken for settings. */
 import { expect, it, test } from "vitest";
-import { defaultConfig, loadConfig, type ServeConfig } from "../../../src/config/config.js";
+import { defaultConfig, loadConfig, type ServeConfig } from "../../../src/config/config.ts";
 
 function load(environment: Record<string, string>): ServeConfig {
   const config = loadConfig({ argv: [], environment, readFile: () => "" });

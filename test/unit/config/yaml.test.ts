@@ -1,6 +1,6 @@
 /** Tests that a settings file is read as YAML 1.2, with its core schema. */
 import { expect, it } from "vitest";
-import { settingsIn, TILDE } from "../../../src/config/settings-file.js";
+import { settingsIn, TILDE } from "../../../src/config/settings-file.ts";
 
 const read = (text: string) => Object.fromEntries(settingsIn(Buffer.from(text), "f"));
 

@@ -1,14 +1,14 @@
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.js";
-import { letterOf } from "../../../src/state-machine/dead-letters/letter-format.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { letterOf } from "../../../src/state-machine/dead-letters/letter-format.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { Calendar } from "../../../src/state-machine/stream/calendar.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { Calendar } from "../../../src/state-machine/stream/calendar.ts";
 
 it("a message that is dead-lettered repeatedly keeps its publisher's properties, and does not keep growing", () => {
   const own = ["long", "x".repeat(limits.messagePropertiesBytesMax - 100)] as const;

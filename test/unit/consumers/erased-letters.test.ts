@@ -1,13 +1,13 @@
 /** Tests which dead letters the preview of a deletion reads. */
 import { expect, it } from "vitest";
-import { countErasedLetters } from "../../../src/services/retention/erased-letters.js";
-import { ORIGIN } from "../../../src/state-machine/dead-letters/letter-format.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { countErasedLetters } from "../../../src/services/retention/erased-letters.ts";
+import { ORIGIN } from "../../../src/state-machine/dead-letters/letter-format.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import {
   buildMessageProperties,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { Stream } from "../contracts/message-store.stream.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { Stream } from "../contracts/message-store.stream.ts";
 
 it("a count reads only new letters, and those from the deleted topics", async () => {
   const topic = { id: 1, name: "$dead/mail" };

@@ -1,15 +1,15 @@
 /** Tests the stored format of consumers' commands and records, which later builds must still read. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { answer, LETTER, put, started } from "./script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { answer, LETTER, put, started } from "./script.ts";
 
 const golden = readGolden("consumers-v6.txt");
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");

@@ -1,11 +1,11 @@
 /** Tests how the state machine refuses publishes while a consumer's backlog is full. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "../golden/read-golden.js";
-import { put, started } from "./script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { put, started } from "./script.ts";
 
 const REFUSED = { code: "retention_full", detail: expect.stringContaining("consumer resize is full") };
 

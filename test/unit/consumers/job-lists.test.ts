@@ -1,7 +1,7 @@
 /** Compares the collections of ready and leased jobs with a sorted array and a `Set`. */
 import { expect, test } from "vitest";
-import { JobList, OldestFirst } from "../../../src/state-machine/consumers/job-lists.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { JobList, OldestFirst } from "../../../src/state-machine/consumers/job-lists.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 interface Job {
   readonly number: number;

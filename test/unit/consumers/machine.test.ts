@@ -1,13 +1,13 @@
 /** Tests consumers in the state machine. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command, ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";
-import type { Applied, Lease } from "../../../src/state-machine/effects.js";
-import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
-import { change, grant, revoke, user } from "../access/changes.js";
-import { type Driver, story } from "../state-machine/driver.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { answer, LETTER, put, started } from "./script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command, ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.ts";
+import type { Applied, Lease } from "../../../src/state-machine/effects.ts";
+import { Machine, type MachineOptions } from "../../../src/state-machine/machine.ts";
+import { change, grant, revoke, user } from "../access/changes.ts";
+import { type Driver, story } from "../state-machine/driver.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { answer, LETTER, put, started } from "./script.ts";
 
 const PUSHED = { destination: "somewhere" };
 

@@ -3,14 +3,14 @@
  * nobody gets what it may not read, what may be read is not held up, and in the end each message has arrived once.
  */
 import { describe, expect, it } from "vitest";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { JobDelivery } from "../../../src/services/consumers/consumers.js";
-import type { ConsumerSettings } from "../../../src/state-machine/command.js";
-import { sample } from "../../support/effort.js";
-import { change, deny, grant, loginOf, revoke, undeny, user } from "../access/changes.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { Node } from "./played-node.js";
-import { chance, started } from "./script.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { JobDelivery } from "../../../src/services/consumers/consumers.ts";
+import type { ConsumerSettings } from "../../../src/state-machine/command.ts";
+import { sample } from "../../support/effort.ts";
+import { change, deny, grant, loginOf, revoke, undeny, user } from "../access/changes.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { Node } from "./played-node.ts";
+import { chance, started } from "./script.ts";
 
 const WINDOW = 6;
 const TOPICS = ["jobs/a/1", "jobs/a/2", "jobs/b/1", "jobs/b/2", "jobs/c"];

@@ -2,22 +2,22 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
-import type { PresetName } from "../../../common/notification-presets.js";
-import type { Identity } from "../../../src/base/access/model.js";
-import type { ErrorCode } from "../../../src/base/errors.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { ConsumerService } from "../../../src/services/consumers/consumer-service.js";
-import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.js";
-import type { RunBridge } from "../../../src/services/consumers/pusher.js";
-import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
-import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { ArrayMessageStore } from "../../support/array-message-store.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { StoppableWrites } from "../../support/stoppable-writes.js";
-import { type Driver, START_MS } from "../state-machine/driver.js";
-import { put, started } from "./script.js";
+import type { PresetName } from "../../../common/notification-presets.ts";
+import type { Identity } from "../../../src/base/access/model.ts";
+import type { ErrorCode } from "../../../src/base/errors.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { ConsumerService } from "../../../src/services/consumers/consumer-service.ts";
+import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.ts";
+import type { RunBridge } from "../../../src/services/consumers/pusher.ts";
+import type { Push, PushOutcome } from "../../../src/services/consumers/sender.ts";
+import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { ArrayMessageStore } from "../../support/array-message-store.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { StoppableWrites } from "../../support/stoppable-writes.ts";
+import { type Driver, START_MS } from "../state-machine/driver.ts";
+import { put, started } from "./script.ts";
 
 export class Node {
   readonly driver: Driver;

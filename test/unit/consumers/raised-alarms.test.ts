@@ -1,9 +1,9 @@
 /** Tests that a webhook gets the alarms that are raised when it is added. */
 import { expect, it } from "vitest";
-import type { ConsumerSettings } from "../../../src/state-machine/command.js";
-import { HOT, reports } from "../state-machine/alarm-script.js";
-import { Node, short } from "./played-node.js";
-import { started } from "./script.js";
+import type { ConsumerSettings } from "../../../src/state-machine/command.ts";
+import { HOT, reports } from "../state-machine/alarm-script.ts";
+import { Node, short } from "./played-node.ts";
+import { started } from "./script.ts";
 
 const WEBHOOK = { filters: ["$alarms/#"], destination: "{}" };
 

@@ -1,12 +1,12 @@
 /** Applies random consumer commands, and checks that restarting the state machine from its stored records changes no result. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import { change, deny, grant, loginOf, revoke, undeny, user } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { answer, chance, LETTER, put, started } from "./script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import { change, deny, grant, loginOf, revoke, undeny, user } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { answer, chance, LETTER, put, started } from "./script.ts";
 
 function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>): Command {
   const name = of(["one", "two"]);

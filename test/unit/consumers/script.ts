@@ -1,16 +1,16 @@
 /** Helpers that build consumer commands. */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import {
   type Command,
   type ConsumerSettings,
   type JobAcknowledgement,
   NO_PROPERTIES,
   type PutConsumerCommand,
-} from "../../../src/state-machine/command.js";
-import type { Lease } from "../../../src/state-machine/effects.js";
-import type { Machine, MachineOptions } from "../../../src/state-machine/machine.js";
-import { Driver } from "../state-machine/driver.js";
+} from "../../../src/state-machine/command.ts";
+import type { Lease } from "../../../src/state-machine/effects.ts";
+import type { Machine, MachineOptions } from "../../../src/state-machine/machine.ts";
+import { Driver } from "../state-machine/driver.ts";
 
 const SETTINGS: ConsumerSettings = {
   filters: ["jobs/#"],

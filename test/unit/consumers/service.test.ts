@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { START_MS } from "../state-machine/driver.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { Node, short } from "./played-node.js";
-import { put } from "./script.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { START_MS } from "../state-machine/driver.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { Node, short } from "./played-node.ts";
+import { put } from "./script.ts";
 
 const jobs = (...topics: string[]) => topics.map((topic) => publish(`jobs/${topic}`));
 

@@ -1,9 +1,9 @@
 /** Tests that one failing message does not block a consumer's other messages. */
 import { describe, expect, it } from "vitest";
-import type { PushOutcome } from "../../../src/services/consumers/sender.js";
-import { DEFAULT_RETRIES } from "../../../src/state-machine/consumers/consumer-view.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Node, short } from "./played-node.js";
+import type { PushOutcome } from "../../../src/services/consumers/sender.ts";
+import { DEFAULT_RETRIES } from "../../../src/state-machine/consumers/consumer-view.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Node, short } from "./played-node.ts";
 
 const DONE = { kind: "done" } as const;
 const REFUSED = { kind: "refused", reason: "404" } as const;

@@ -8,8 +8,8 @@ import {
   EntryKind,
   type RaftEntry,
   type SnapshotMeta,
-} from "../../../cluster/base/types.js";
-import type { LogAppend, LogStore, RecoveredLog } from "../../../cluster/log/log-store.js";
+} from "../../../cluster/base/types.ts";
+import type { LogAppend, LogStore, RecoveredLog } from "../../../cluster/log/log-store.ts";
 
 /** The storage behind a log, which can be reopened any number of times. */
 export interface LogPlace {

@@ -2,11 +2,11 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { describeLogStore } from "./log-store.contract.js";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { describeLogStore } from "./log-store.contract.ts";
 
 describeLogStore("in memory", async () => {
   const image = emptyLogImage();

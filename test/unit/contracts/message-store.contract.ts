@@ -1,7 +1,7 @@
 /** Defines the tests that every message store must pass. */
 import { describe, expect, it } from "vitest";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { HistoryStartQuery } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { HistoryStartQuery } from "../../../src/store/message-store.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -13,7 +13,7 @@ import {
   Stream,
   show,
   topicOf,
-} from "./message-store.stream.js";
+} from "./message-store.stream.ts";
 
 export interface MessageStoreUnderTest {
   /** Creates an unopened store on the previous store's data. The first one is empty. */

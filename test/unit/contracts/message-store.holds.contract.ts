@@ -1,8 +1,8 @@
 /** Tests that every message store keeps "held" messages: those past a retention limit that a reader still needs. */
 import { describe, expect, it } from "vitest";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import type { MessageStoreUnderTest } from "./message-store.contract.js";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
+import type { MessageStoreUnderTest } from "./message-store.contract.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -11,7 +11,7 @@ import {
   readAll,
   type Stream,
   topicOf,
-} from "./message-store.stream.js";
+} from "./message-store.stream.ts";
 
 type Holds = NonNullable<RetentionPolicy["holds"]>;
 

@@ -1,15 +1,15 @@
 /** Generates messages as the state machine does: contiguous positions and offsets, and increasing timestamps. */
 
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.ts";
 import {
   BROKER_PUBLISHER,
   bridgePublisher,
   clientPublisher,
   type Publisher,
-} from "../../../src/state-machine/publisher.js";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.js";
-import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
+} from "../../../src/state-machine/publisher.ts";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.ts";
+import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.ts";
 
 export const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 

@@ -3,11 +3,11 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { type MemoryMessageImage, MemoryMessageStore } from "../../support/memory-store.js";
-import { describeMessageStore, type MessageStoreUnderTest } from "./message-store.contract.js";
-import { describeHolds } from "./message-store.holds.contract.js";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { type MemoryMessageImage, MemoryMessageStore } from "../../support/memory-store.ts";
+import { describeMessageStore, type MessageStoreUnderTest } from "./message-store.contract.ts";
+import { describeHolds } from "./message-store.holds.contract.ts";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 

@@ -1,8 +1,8 @@
 /** Defines the tests that every snapshot store must pass. They run against the on-disk store and the in-memory one. */
 import { crc32 } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
-import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.js";
-import { marker } from "./log-store.contract.js";
+import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.ts";
+import { marker } from "./log-store.contract.ts";
 
 /** The storage behind a snapshot store, which can be reopened any number of times. */
 export interface SnapshotPlace {

@@ -3,13 +3,13 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { seededRandom } from "../../../load/lib/support.js";
-import { turnOfLoop } from "../../support/memory-group.js";
-import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { marker } from "./log-store.contract.js";
-import { describeSnapshotStore } from "./snapshot-store.contract.js";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { turnOfLoop } from "../../support/memory-group.ts";
+import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { marker } from "./log-store.contract.ts";
+import { describeSnapshotStore } from "./snapshot-store.contract.ts";
 
 describeSnapshotStore("in memory", async () => {
   const image: MemorySnapshotImage = { latest: null };

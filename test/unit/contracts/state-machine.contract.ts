@@ -3,9 +3,9 @@
  * consistent snapshots, and restore them. The tests use a real snapshot store, in memory or on disk.
  */
 import { describe, expect, it } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.js";
-import type { StateMachine } from "../../../cluster/state-machine.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.ts";
+import type { StateMachine } from "../../../cluster/state-machine.ts";
 
 /** The storage of a state machine, and a second, empty one to restore into. */
 export interface StateMachineUnderTest {

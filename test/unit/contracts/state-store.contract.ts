@@ -1,6 +1,6 @@
 /** Defines the tests that every state store must pass. */
 import { describe, expect, it } from "vitest";
-import type { StateStore, StateStoreChange, StateView } from "../../../src/store/state/state-store.js";
+import type { StateStore, StateStoreChange, StateView } from "../../../src/store/state/state-store.ts";
 
 export interface StateStoreUnderTest {
   /** Opens a store on the previous store's data. The first one is empty. */

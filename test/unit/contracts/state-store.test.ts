@@ -3,10 +3,10 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import type { StateStore } from "../../../src/store/state/state-store.js";
-import { type MemoryStateImage, MemoryStateStore } from "../../support/memory-state-store.js";
-import { describeStateStore } from "./state-store.contract.js";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
+import type { StateStore } from "../../../src/store/state/state-store.ts";
+import { type MemoryStateImage, MemoryStateStore } from "../../support/memory-state-store.ts";
+import { describeStateStore } from "./state-store.contract.ts";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 

@@ -1,14 +1,14 @@
 /** Defines the tests that every peer transport must pass. They run against the in-memory transport and TCP. */
 import { describe, expect, test, vi } from "vitest";
-import type { PeerMessage } from "../../../cluster/base/types.js";
+import type { PeerMessage } from "../../../cluster/base/types.ts";
 import {
   laneOf,
   type PeerFrame,
   type RaftFrame,
   type Transport,
-} from "../../../cluster/transport/transport.js";
-import { RunningClock } from "../../support/running-clock.js";
-import { until } from "../../support/until.js";
+} from "../../../cluster/transport/transport.ts";
+import { RunningClock } from "../../support/running-clock.ts";
+import { until } from "../../support/until.ts";
 
 /** Two unstarted transports, "1" and "2", and a way to partition them. */
 export interface TransportPair {

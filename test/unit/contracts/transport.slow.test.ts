@@ -1,7 +1,7 @@
 /** Runs the Transport contract in memory and on TCP. */
-import { MemoryNetwork } from "../../support/memory-transport.js";
-import { startTcpPair } from "../../support/tcp-nodes.js";
-import { describeTransport } from "./transport.contract.js";
+import { MemoryNetwork } from "../../support/memory-transport.ts";
+import { startTcpPair } from "../../support/tcp-nodes.ts";
+import { describeTransport } from "./transport.contract.ts";
 
 describeTransport("memory", async () => {
   const network = new MemoryNetwork();

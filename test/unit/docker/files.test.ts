@@ -1,10 +1,10 @@
 /** Checks that the Dockerfile and the Compose files use the same settings, ports and names as the node. */
 import { describe, expect, it } from "vitest";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
-import { startsOpen } from "../../../src/config/hosts.js";
-import { composeVariables } from "../../support/docker-settings.js";
-import { parse } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { startsOpen } from "../../../src/config/hosts.ts";
+import { composeVariables } from "../../support/docker-settings.ts";
+import { parse } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
 
 interface Service {
   readonly image?: string;

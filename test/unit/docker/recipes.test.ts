@@ -1,9 +1,9 @@
 /** Checks that a node accepts the settings in the recipes for Kubernetes, `docker run` and systemd. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
-import { parse, parseAll } from "../../support/yaml.js";
-import { readText } from "../../tidy/source.js";
+import { loadConfig } from "../../../src/config/config.ts";
+import { parse, parseAll } from "../../support/yaml.ts";
+import { readText } from "../../tidy/source.ts";
 
 /** Only the fields of a StatefulSet that the tests read. */
 interface KubernetesObject {

@@ -1,11 +1,11 @@
 /** Tests which fields of a message record an application's event stream passes on to browsers. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { publicRecords } from "../../../src/embed/streams/events.js";
-import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { copyMessage, createMessage, transientMessage } from "../../../src/state-machine/message.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
-import { clientPublisher } from "../../../src/state-machine/publisher.js";
+import { publicRecords } from "../../../src/embed/streams/events.ts";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
+import { copyMessage, createMessage, transientMessage } from "../../../src/state-machine/message.ts";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.ts";
+import { clientPublisher } from "../../../src/state-machine/publisher.ts";
 
 const DATES = { dateOf: (timeMs: number) => timeMs };
 const HEAD = '{"id":"1-a","topic":"t","offset":0,"timestamp":5,"payload":"x"';

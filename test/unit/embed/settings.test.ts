@@ -1,8 +1,8 @@
 /** Checks the options of `startBroker` against the table of node settings. */
 import { expect, it } from "vitest";
-import type { SettingKind } from "../../../src/config/kinds.js";
-import { SETTINGS, settingKeys } from "../../../src/config/settings.js";
-import { configOfOptions, optionOf, withOptionNames } from "../../../src/embed/config.js";
+import type { SettingKind } from "../../../src/config/kinds.ts";
+import { SETTINGS, settingKeys } from "../../../src/config/settings.ts";
+import { configOfOptions, optionOf, withOptionNames } from "../../../src/embed/config.ts";
 
 const LIST = "string | readonly string[]";
 const TYPES: Record<string, string> = {

@@ -1,8 +1,8 @@
 /** Tests the event ids that an embedding application issues, without starting a broker. */
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
-import { IdOrder } from "../../../src/embed/streams/id-order.js";
-import { digestOf, membershipTest } from "../../../src/embed/streams/set-digest.js";
+import { IdOrder } from "../../../src/embed/streams/id-order.ts";
+import { digestOf, membershipTest } from "../../../src/embed/streams/set-digest.ts";
 
 const hashes = (seed: string, length: number): number[] =>
   Array.from({ length }, (_, n) => createHash("sha256").update(`${seed} ${n}`).digest().readInt32BE());

@@ -1,12 +1,12 @@
 /** Tests that a process evicts idle topics instead of rejecting a command or a client, and only then. */
 import { describe, expect, it, vi } from "vitest";
-import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { setRule } from "../state-machine/retention-script.js";
-import { open } from "../state-machine/session-script.js";
-import { DAY_MS, HOUR_MS, Stage, type StageOptions } from "./stage.js";
+import { chargedBytesOf } from "../../../src/base/limits/limits.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { setRule } from "../state-machine/retention-script.ts";
+import { open } from "../state-machine/session-script.ts";
+import { DAY_MS, HOUR_MS, Stage, type StageOptions } from "./stage.ts";
 
 const MIB = 2 ** 20;
 const USERS = ["ana", "rui", "eva"];

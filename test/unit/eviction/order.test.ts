@@ -1,11 +1,11 @@
 /** Compares the order of eviction with a naive model of the documented rules, on seeded histories. */
 import { expect, it } from "vitest";
-import { findIdleTopics } from "../../../src/replica/eviction/eviction-order.js";
-import { sample } from "../../support/effort.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { by, withUsers } from "../state-machine/user-script.js";
-import { DAY_MS, HOUR_MS } from "./stage.js";
+import { findIdleTopics } from "../../../src/replica/eviction/eviction-order.ts";
+import { sample } from "../../support/effort.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { by, withUsers } from "../state-machine/user-script.ts";
+import { DAY_MS, HOUR_MS } from "./stage.ts";
 
 const USERS = ["ana", "rui", "eva"];
 const FAMILIES = ["jobs", "jobs", "jobs", "jobs", "jobs", "jobs", "replies", "replies"];

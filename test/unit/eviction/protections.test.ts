@@ -1,16 +1,16 @@
 /** Tests what `evict-topics` removes and keeps, and what the state remembers of an evicted topic. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
-import { mayMatchPattern, patternOf } from "../../../src/base/topic-names/name-pattern.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
-import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { appended, Driver, story } from "../state-machine/driver.js";
-import { setRule } from "../state-machine/retention-script.js";
-import { close, open, progress, subscribe } from "../state-machine/session-script.js";
-import { consumerOf } from "../state-machine/user-script.js";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
+import { mayMatchPattern, patternOf } from "../../../src/base/topic-names/name-pattern.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.ts";
+import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { appended, Driver, story } from "../state-machine/driver.ts";
+import { setRule } from "../state-machine/retention-script.ts";
+import { close, open, progress, subscribe } from "../state-machine/session-script.ts";
+import { consumerOf } from "../state-machine/user-script.ts";
 
 let driver: Driver;
 

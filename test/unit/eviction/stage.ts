@@ -1,18 +1,18 @@
 /** One process's admission control and evictor on a real state machine. Commands wait until the test commits them. */
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Ledger, type Reservation } from "../../../src/replica/admission/ledger.js";
-import { MemoryWatch, type MemoryWatchOptions } from "../../../src/replica/admission/memory-watch.js";
-import { TopicEvictor } from "../../../src/replica/eviction/topic-evictor.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { Failed } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { admissionOf, type TestAdmission } from "../../support/admission.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver, START_MS } from "../state-machine/driver.js";
-import { by, loginOf, withUsers } from "../state-machine/user-script.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { Ledger, type Reservation } from "../../../src/replica/admission/ledger.ts";
+import { MemoryWatch, type MemoryWatchOptions } from "../../../src/replica/admission/memory-watch.ts";
+import { TopicEvictor } from "../../../src/replica/eviction/topic-evictor.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { Failed } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { admissionOf, type TestAdmission } from "../../support/admission.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver, START_MS } from "../state-machine/driver.ts";
+import { by, loginOf, withUsers } from "../state-machine/user-script.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;

@@ -3,8 +3,8 @@ import { expect, it } from "vitest";
 import {
   EdgeClusterVersions,
   type EdgeClusterVersionsOptions,
-} from "../../../src/replica/feed/edge-cluster-versions.js";
-import { ManualClock } from "../../support/manual-clock.js";
+} from "../../../src/replica/feed/edge-cluster-versions.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const RETURN_MS = 5_000;
 

@@ -1,17 +1,17 @@
 /** Tests how a member handles edges that are broken, or belong to another release or cluster. The simulator has no such edges. */
 
 import { describe, expect, it } from "vitest";
-import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Replica } from "../../../src/replica/applying/replica.js";
-import { Feeds } from "../../../src/replica/feed/feeds.js";
-import { FEED_VERSION, type Hello } from "../../../src/replica/feed/protocol.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { Driver } from "../state-machine/driver.js";
-import { open, publish, subscribe } from "../state-machine/fleet-commands.js";
-import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
+import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { Replica } from "../../../src/replica/applying/replica.ts";
+import { Feeds } from "../../../src/replica/feed/feeds.ts";
+import { FEED_VERSION, type Hello } from "../../../src/replica/feed/protocol.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { open, publish, subscribe } from "../state-machine/fleet-commands.ts";
+import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.ts";
 
 const HELLO: Hello = {
   kind: "hello",

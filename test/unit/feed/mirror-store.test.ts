@@ -1,9 +1,9 @@
 /** Tests history reads on a lagging edge. Retention on the member may remove messages that the edge has not received yet. */
 import { expect, it, vi } from "vitest";
-import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
-import { encodeFeedPage } from "../../../src/replica/feed/protocol.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "../state-machine/driver.js";
+import { MirrorStore } from "../../../src/replica/feed/mirror-store.ts";
+import { encodeFeedPage } from "../../../src/replica/feed/protocol.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
 
 it.each([
   { floor: 1, positions: [2], calls: 0 },

@@ -6,9 +6,9 @@ import {
   FrameDecoder,
   type WireFrame,
   WireKind,
-} from "../../../cluster/transport/frame-codec.js";
-import type { FeedLimits, FeedSocket } from "../../../src/replica/feed/link.js";
-import type { MemberStatus, Notice } from "../../../src/replica/feed/protocol.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import type { FeedLimits, FeedSocket } from "../../../src/replica/feed/link.ts";
+import type { MemberStatus, Notice } from "../../../src/replica/feed/protocol.ts";
 
 export const LIMITS: FeedLimits = {
   beatMs: 100,

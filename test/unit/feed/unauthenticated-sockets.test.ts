@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";
-import { UnauthenticatedSockets } from "../../../src/replica/feed/net/unauthenticated-sockets.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { UnauthenticatedSockets } from "../../../src/replica/feed/net/unauthenticated-sockets.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function roomOfTwo() {
   const clock = new ManualClock();

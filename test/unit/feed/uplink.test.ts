@@ -6,20 +6,20 @@ import {
   encodeFrame,
   encodeLinkFrame,
   WireKind,
-} from "../../../cluster/transport/frame-codec.js";
-import type { CallParams, RequestFrame, ResponseFrame } from "../../../cluster/transport/transport.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { encodeRecords } from "../../../src/replica/applying/state-file.js";
-import { Mirror } from "../../../src/replica/feed/mirror.js";
-import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
-import { entriesFrame } from "../../../src/replica/feed/protocol.js";
-import { Uplink } from "../../../src/replica/feed/uplink.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { documentOf, patchOf } from "../../support/patches.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { Driver } from "../state-machine/driver.js";
-import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
+} from "../../../cluster/transport/frame-codec.ts";
+import type { CallParams, RequestFrame, ResponseFrame } from "../../../cluster/transport/transport.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { encodeRecords } from "../../../src/replica/applying/state-file.ts";
+import { Mirror } from "../../../src/replica/feed/mirror.ts";
+import { MirrorStore } from "../../../src/replica/feed/mirror-store.ts";
+import { entriesFrame } from "../../../src/replica/feed/protocol.ts";
+import { Uplink } from "../../../src/replica/feed/uplink.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { documentOf, patchOf } from "../../support/patches.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.ts";
 
 const NOTHING = new Uint8Array(0);
 const ignore = (): void => undefined;

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { holds } from "../../support/fields.js";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import { holds } from "../../support/fields.ts";
 
 const PAYLOAD = `{"id":7,"big":9007199254740993,"code":"007","model":"Acurite 609","state":"ON","t":-18.5,
   "gone":null,"a=b":1,"e":[{"n":"t","v":3}],"list":[]}`;

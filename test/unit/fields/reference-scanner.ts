@@ -2,9 +2,9 @@
  * The scanner of release 1.0.0, which searched a payload once for each path. Alarms are replicated
  * decisions, so the present scanner must give the same results. Do not change this file.
  */
-import { ANALYSED_CHARACTERS_MAX, parseNumericValue } from "../../../common/fields.js";
-import type { FieldCondition, FieldPath } from "../../../src/base/fields/syntax.js";
-import { limits } from "../../../src/base/limits/limits.js";
+import { ANALYSED_CHARACTERS_MAX, parseNumericValue } from "../../../common/fields.ts";
+import type { FieldCondition, FieldPath } from "../../../src/base/fields/syntax.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 const QUOTE = codeOf('"');

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { fieldValueAt } from "../../../src/base/fields/scanner.js";
+import { fieldValueAt } from "../../../src/base/fields/scanner.ts";
 
 const at = (text: string, ...path: string[]): string | null => fieldValueAt(Buffer.from(text), path);
 const idOf = (written: string): string | null => at(`{"id":${written}}`, "id");

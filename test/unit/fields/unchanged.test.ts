@@ -1,12 +1,12 @@
 /** Tests that the JSON field scanner, which finds many paths in one scan, gives the same results as release 1.0.0. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.js";
-import { comparableOf, meets } from "../../../src/base/fields/field-value.js";
-import { FieldScanner } from "../../../src/base/fields/scanner.js";
-import { parseCondition, parseField } from "../../../src/base/fields/syntax.js";
-import { sample } from "../../support/effort.js";
-import * as reference from "./reference-scanner.js";
+import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.ts";
+import { comparableOf, meets } from "../../../src/base/fields/field-value.ts";
+import { FieldScanner } from "../../../src/base/fields/scanner.ts";
+import { parseCondition, parseField } from "../../../src/base/fields/syntax.ts";
+import { sample } from "../../support/effort.ts";
+import * as reference from "./reference-scanner.ts";
 
 /** Usually picks one of a few common items, so that paths match keys and keys repeat. */
 const mostly = (common: string[], rare: string[]): fc.Arbitrary<string> =>

@@ -1,7 +1,7 @@
 /** Compares what this build writes with golden bytes, which may be in a format that it only reads. */
 import { expect } from "vitest";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
 
 /** Returns a golden envelope as this build writes it. Formats only extend each other, so just the version differs. */
 export function inCurrentFormat(envelope: Uint8Array | undefined): Buffer {

@@ -6,17 +6,17 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
 import { afterEach, describe, expect, test } from "vitest";
-import { lastCode } from "../../../load/campaigns/harness/node-ends.js";
+import { lastCode } from "../../../load/campaigns/harness/node-ends.ts";
 import {
   type HistoryRecord,
   HttpConnection,
   metricOf,
   readHistory,
   topicPath,
-} from "../../../load/lib/http-client.js";
-import { spawnServer, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { startTestNode } from "../../support/test-node.js";
+} from "../../../load/lib/http-client.ts";
+import { spawnServer, startServer } from "../../../load/lib/server.ts";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 interface Fixture {
   /** The files by path, compressed with Brotli and encoded in base64. */

@@ -1,13 +1,13 @@
 /** Tests the stored formats with which cluster version 10 records drops, which every later build must read. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { dropAt, gapBetween } from "../../../src/state-machine/drops.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { progress } from "../state-machine/session-script.js";
-import { inCurrentFormat } from "./compare.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { dropAt, gapBetween } from "../../../src/state-machine/drops.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { progress } from "../state-machine/session-script.ts";
+import { inCurrentFormat } from "./compare.ts";
+import { readGolden } from "./read-golden.ts";
 
 const START_MS = 1_790_000_000_000;
 const DROPS = [

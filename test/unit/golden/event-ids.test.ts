@@ -1,9 +1,9 @@
 /** Tests the signed event ids that applications issue. Browsers keep them across deploys, so later builds must accept them. */
 import { expect, it } from "vitest";
-import { filtersOf } from "../../../src/embed/streams/options.js";
-import { type IdScope, SignedIds, type VerifiedId } from "../../../src/embed/streams/signed-ids.js";
-import type { StreamOptions } from "../../../src/embed/streams/types.js";
-import { readGolden } from "./read-golden.js";
+import { filtersOf } from "../../../src/embed/streams/options.ts";
+import { type IdScope, SignedIds, type VerifiedId } from "../../../src/embed/streams/signed-ids.ts";
+import type { StreamOptions } from "../../../src/embed/streams/types.ts";
+import { readGolden } from "./read-golden.ts";
 
 const golden = readGolden("event-ids.txt");
 const storedId = (name: string): string => golden.get(name)!.toString();

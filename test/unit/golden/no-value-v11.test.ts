@@ -1,9 +1,9 @@
 /** Tests the words for no value from cluster version 11, which every later build must evaluate in the same way. */
 import { expect, it } from "vitest";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { MINUTE, reports } from "../state-machine/alarm-script.js";
-import { START_MS } from "../state-machine/driver.js";
-import { readGolden } from "./read-golden.js";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { MINUTE, reports } from "../state-machine/alarm-script.ts";
+import { START_MS } from "../state-machine/driver.ts";
+import { readGolden } from "./read-golden.ts";
 
 /** These are the words and placeholders that cluster version 11 added. They have no encoding of their own. */
 const WORDS = ["UNDEF", "Uninitialized", "nil", "NA", "n.a.", "#N/A", "#NV", "\\N", "–", "—", "_", ".", "?"];

@@ -1,10 +1,10 @@
 /** Tests the stored formats of ordered shared subscriptions from cluster version 11, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { keyHashOf } from "../../../src/state-machine/shared-subscriptions/key-order.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { keyHashOf } from "../../../src/state-machine/shared-subscriptions/key-order.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "./read-golden.ts";
 
 const SETTINGS = { name: "ingest", order: "topic", levels: 2 } as const;
 

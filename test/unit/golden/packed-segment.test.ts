@@ -1,8 +1,8 @@
 /** Tests reading a compressed segment that cluster version 7 wrote. Writing is not compared, because zlib versions differ. */
 import { expect, it } from "vitest";
-import { Stream } from "../contracts/message-store.stream.js";
-import { PackedStore } from "../store/packed-store.js";
-import { readGolden } from "./read-golden.js";
+import { Stream } from "../contracts/message-store.stream.ts";
+import { PackedStore } from "../store/packed-store.ts";
+import { readGolden } from "./read-golden.ts";
 
 const stream = new Stream();
 const FULL = {

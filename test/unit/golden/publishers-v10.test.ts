@@ -1,15 +1,15 @@
 /** Tests the stored formats of a message's publisher, from cluster version 10, which every later build must read. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { decodeFeedPage, encodeFeedPage } from "../../../src/replica/feed/protocol.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { show, topicOf } from "../contracts/message-store.stream.js";
-import { PackedStore } from "../store/packed-store.js";
-import { inCurrentFormat } from "./compare.js";
-import { ANA, ENVELOPES, MESSAGES, stateWithPublishers } from "./publishers-v10.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { decodeFeedPage, encodeFeedPage } from "../../../src/replica/feed/protocol.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { show, topicOf } from "../contracts/message-store.stream.ts";
+import { PackedStore } from "../store/packed-store.ts";
+import { inCurrentFormat } from "./compare.ts";
+import { ANA, ENVELOPES, MESSAGES, stateWithPublishers } from "./publishers-v10.ts";
+import { readGolden } from "./read-golden.ts";
 
 const golden = readGolden("publishers-v10.txt");
 

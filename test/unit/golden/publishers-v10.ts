@@ -1,13 +1,13 @@
 /** The contents of the golden samples in publishers-v10.txt. */
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { clientPublisher } from "../../../src/state-machine/publisher.js";
-import { change, loginOf, user } from "../access/changes.js";
-import { envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { LETTER, started } from "../consumers/script.js";
-import { PUBLISHERS, Stream } from "../contracts/message-store.stream.js";
-import type { Driver } from "../state-machine/driver.js";
-import { open } from "../state-machine/session-script.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { clientPublisher } from "../../../src/state-machine/publisher.ts";
+import { change, loginOf, user } from "../access/changes.ts";
+import { envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { LETTER, started } from "../consumers/script.ts";
+import { PUBLISHERS, Stream } from "../contracts/message-store.stream.ts";
+import type { Driver } from "../state-machine/driver.ts";
+import { open } from "../state-machine/session-script.ts";
 
 export const ANA = clientPublisher("ana", "phone-1");
 const publish = publishOf("t", "x");

@@ -1,10 +1,10 @@
 /** Tests the format of the command that renews a connection's token, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { loginOf } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { loginOf } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "./read-golden.ts";
 
 const identity = loginOf("ana", {
   by: "token",

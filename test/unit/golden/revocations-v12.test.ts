@@ -1,13 +1,13 @@
 /** Tests the formats of revoked certificates and token observations from cluster version 12, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { loginOf } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { holdOf } from "../presence/script.js";
-import { START_MS } from "../state-machine/driver.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { loginOf } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { holdOf } from "../presence/script.ts";
+import { START_MS } from "../state-machine/driver.ts";
+import { readGolden } from "./read-golden.ts";
 
 const LEAF = { issuer: "O=Acme, CN=Devices", serial: "1000" };
 const INTERMEDIATE = { issuer: "CN=Root", serial: "0A" };

@@ -1,12 +1,12 @@
 /** Tests the formats of schemas from cluster version 12, which every later build must read. */
 import { expect, it } from "vitest";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Envelope } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { Driver, START_MS } from "../state-machine/driver.js";
-import { readGolden } from "./read-golden.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Envelope } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { Driver, START_MS } from "../state-machine/driver.ts";
+import { readGolden } from "./read-golden.ts";
 
 const SET = [
   { filter: "a/+", text: '{"type":"number"}' },

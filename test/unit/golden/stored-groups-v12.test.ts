@@ -1,11 +1,11 @@
 /** Tests the stored formats of shared subscriptions from cluster version 12, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { progress } from "../state-machine/session-script.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { progress } from "../state-machine/session-script.ts";
+import { readGolden } from "./read-golden.ts";
 
 const LETTER = { position: 9, topicId: 3, topic: "t/1" };
 const COMMANDS: Command[] = [

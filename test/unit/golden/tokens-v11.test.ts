@@ -1,12 +1,12 @@
 /** Tests the stored formats of tokens and their revokers from cluster version 11, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { decodeBody } from "../../../src/state-machine/delays/delay-records.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { change, loginOf } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { decodeBody } from "../../../src/state-machine/delays/delay-records.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { change, loginOf } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "./read-golden.ts";
 
 const START_MS = 1_790_000_000_000;
 const FROM_SHOP = { by: "token", issuer: "shop" } as const;

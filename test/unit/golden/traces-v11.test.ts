@@ -1,11 +1,11 @@
 /** Tests the stored formats that cluster version 11 added for traces, which every later build must read. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { dropAt } from "../../../src/state-machine/drops.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { answer } from "../consumers/script.js";
-import { readGolden } from "./read-golden.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { dropAt } from "../../../src/state-machine/drops.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { answer } from "../consumers/script.ts";
+import { readGolden } from "./read-golden.ts";
 
 const START_MS = 1_790_000_000_000;
 

@@ -1,24 +1,24 @@
 /** Tests the stored formats of cluster version 9, which every later build must read. */
 
 import { describe, expect, it } from "vitest";
-import { PRESETS } from "../../../common/notification-presets.js";
-import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
-import { ANY_SUFFIX } from "../../../src/base/topic-names/topic-name.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { readDestination, type WebhookDestination } from "../../../src/protocols/webhook/destination.js";
-import { NAMES } from "../../../src/replica/directory/data-directory.js";
-import { writeStored } from "../../../src/state-machine/alarms/alarm-records.js";
-import type { Command, ImportCommand } from "../../../src/state-machine/command.js";
-import { decodeDelay } from "../../../src/state-machine/delays/delay-records.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { timeProperties, timePropertyIn } from "../../../src/state-machine/message-properties.js";
-import { decodeMeta, recordKey } from "../../../src/state-machine/records/records.js";
-import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "./compare.js";
-import { readGolden } from "./read-golden.js";
+import { PRESETS } from "../../../common/notification-presets.ts";
+import { ByteWriter } from "../../../src/base/codec/byte-writer.ts";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
+import { ANY_SUFFIX } from "../../../src/base/topic-names/topic-name.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { readDestination, type WebhookDestination } from "../../../src/protocols/webhook/destination.ts";
+import { NAMES } from "../../../src/replica/directory/data-directory.ts";
+import { writeStored } from "../../../src/state-machine/alarms/alarm-records.ts";
+import type { Command, ImportCommand } from "../../../src/state-machine/command.ts";
+import { decodeDelay } from "../../../src/state-machine/delays/delay-records.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { timeProperties, timePropertyIn } from "../../../src/state-machine/message-properties.ts";
+import { decodeMeta, recordKey } from "../../../src/state-machine/records/records.ts";
+import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "./compare.ts";
+import { readGolden } from "./read-golden.ts";
 
 const START_MS = 1_790_000_000_000;
 const MINUTE = 60_000;

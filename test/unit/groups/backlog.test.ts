@@ -1,11 +1,11 @@
 /** Tests a shared subscription's backlog on disk, its dead letters, and what operators do with both. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { createMessage } from "../../../src/state-machine/message.js";
-import { open, subscribe } from "../state-machine/session-script.js";
-import { loginOf } from "../state-machine/user-script.js";
-import { GROUP, World } from "./world.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { createMessage } from "../../../src/state-machine/message.ts";
+import { open, subscribe } from "../state-machine/session-script.ts";
+import { loginOf } from "../state-machine/user-script.ts";
+import { GROUP, World } from "./world.ts";
 
 const topics = (count: number, kinds = count): string[] =>
   Array.from({ length: count }, (_, at) => String(at % kinds));

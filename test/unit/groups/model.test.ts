@@ -3,10 +3,10 @@
  * while the leader's reads arrive late. Each message must be processed or become a dead letter, exactly once.
  */
 import { expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { GROUP, WORKERS, World } from "./world.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { GROUP, WORKERS, World } from "./world.ts";
 
 const SEEDS = sample(40, 1_000);
 /** The first level of each is the key of an ordered group. */

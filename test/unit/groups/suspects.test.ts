@@ -1,7 +1,7 @@
 /** Tests how a shared subscription finds the messages that crash its workers, and spares the others. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { GROUP, World } from "./world.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { GROUP, World } from "./world.ts";
 
 const topics = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));
 

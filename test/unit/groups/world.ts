@@ -3,21 +3,21 @@
  * state machines, of which only the second ever restarts.
  */
 import { expect } from "vitest";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { QueueParts } from "../../../src/services/queues/parts.js";
-import { readFromBookmarks, readFromCursor, readLetters } from "../../../src/services/shares/group-reads.js";
-import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
-import { letterOf, originalOf } from "../../../src/state-machine/dead-letters/letter-format.js";
-import type { Applied, SharedItem } from "../../../src/state-machine/effects.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { ReadQuery } from "../../../src/store/message-store.js";
-import type { FilterSet } from "../../../src/topics/filter-set.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, type Driver } from "../state-machine/driver.js";
-import { close, open, progress, subscribe } from "../state-machine/session-script.js";
-import { loginOf, withUsers } from "../state-machine/user-script.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { QueueParts } from "../../../src/services/queues/parts.ts";
+import { readFromBookmarks, readFromCursor, readLetters } from "../../../src/services/shares/group-reads.ts";
+import type { Command, SessionProgress } from "../../../src/state-machine/command.ts";
+import { letterOf, originalOf } from "../../../src/state-machine/dead-letters/letter-format.ts";
+import type { Applied, SharedItem } from "../../../src/state-machine/effects.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { ReadQuery } from "../../../src/store/message-store.ts";
+import type { FilterSet } from "../../../src/topics/filter-set.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, type Driver } from "../state-machine/driver.ts";
+import { close, open, progress, subscribe } from "../state-machine/session-script.ts";
+import { loginOf, withUsers } from "../state-machine/user-script.ts";
 
 export const GROUP = { share: "g", filter: "t/#" };
 /** Each worker has a user of the same name. */

@@ -4,12 +4,12 @@ import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { BodyReader } from "../../../src/protocols/http/request/body.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { buffersOf } from "../../support/buffers.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { BodyReader } from "../../../src/protocols/http/request/body.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const BYTES_MAX = 64 * 2 ** 20;
 

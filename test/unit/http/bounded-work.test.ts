@@ -6,11 +6,11 @@ import fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { limits } from "../../../src/base/limits/limits.js";
-import { parseJsonBody } from "../../../src/protocols/http/request/json-body.js";
-import { RequestQueue } from "../../../src/protocols/http/request-queue.js";
-import { ResponseText } from "../../../src/protocols/http/response-text.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { parseJsonBody } from "../../../src/protocols/http/request/json-body.ts";
+import { RequestQueue } from "../../../src/protocols/http/request-queue.ts";
+import { ResponseText } from "../../../src/protocols/http/response-text.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
 

@@ -2,13 +2,13 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { BatchBuffer, chunkOf, EMPTY_SHARED_BYTES } from "../../../src/protocols/http/stream/chunked.js";
-import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { anyText } from "../../support/any-text.js";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
+import { BatchBuffer, chunkOf, EMPTY_SHARED_BYTES } from "../../../src/protocols/http/stream/chunked.ts";
+import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { anyText } from "../../support/any-text.ts";
 
 const state = new Machine();
 const { calendar } = state;

@@ -2,7 +2,7 @@
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { BatchBuffer } from "../../../src/protocols/http/stream/chunked.js";
+import { BatchBuffer } from "../../../src/protocols/http/stream/chunked.ts";
 import {
   COMMENT,
   deletedEvent,
@@ -11,8 +11,8 @@ import {
   retryField,
   writePayload,
   writeRecordEvent,
-} from "../../../src/protocols/http/stream/stream-formats.js";
-import { anyText } from "../../support/any-text.js";
+} from "../../../src/protocols/http/stream/stream-formats.ts";
+import { anyText } from "../../support/any-text.ts";
 
 function written(write: (writer: BatchBuffer) => void): string {
   const writer = new BatchBuffer();

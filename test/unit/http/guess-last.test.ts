@@ -1,8 +1,8 @@
 /** Tests `guessLast`, which finds a topic's last N messages quickly by estimating how far apart they are in the store. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { guessLast } from "../../../src/protocols/http/history/guess-last.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { guessLast } from "../../../src/protocols/http/history/guess-last.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
 
 const EMPTY = new Uint8Array();
 

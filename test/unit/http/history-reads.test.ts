@@ -3,8 +3,8 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { HistoryReads } from "../../../src/protocols/http/history/history-reads.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { HistoryReads } from "../../../src/protocols/http/history/history-reads.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 /** Counts the pages that each user gets in `ms`. Each reader requests pages back to back, and each page takes `pageMs`. */
 async function pagesOf(

@@ -1,7 +1,7 @@
 /** Tests which `Host` headers a node accepts. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { HostNames } from "../../../src/protocols/http/request/origins.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { HostNames } from "../../../src/protocols/http/request/origins.ts";
 
 const given = new HostNames(["Broker.example", "10.example"], ["https://app.example:8443"], "Workshop");
 

@@ -1,8 +1,8 @@
 /** Tests that a long list costs one step for each item, and not one for each field. */
 import { afterEach, expect, test, vi } from "vitest";
 import * as z from "zod";
-import { upToFirstFault } from "../../../src/protocols/http/request/first-fault.js";
-import { ResponseText } from "../../../src/protocols/http/response-text.js";
+import { upToFirstFault } from "../../../src/protocols/http/request/first-fault.ts";
+import { ResponseText } from "../../../src/protocols/http/response-text.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -1,9 +1,9 @@
 /** Tests the HTTP listener's default timeout for unauthenticated clients. */
 import { expect, it } from "vitest";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { HttpListener } from "../../../src/protocols/http/server/listener.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { HttpListener } from "../../../src/protocols/http/server/listener.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
 
 it("the default timeout for request headers is 30 seconds", () => {
   const { server } = new HttpListener({

@@ -1,7 +1,7 @@
 /** Tests splitting NDJSON request bodies, and encoding NDJSON notices. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { deletedLine, gapLine, splitLines } from "../../../src/protocols/http/message/ndjson.js";
+import { deletedLine, gapLine, splitLines } from "../../../src/protocols/http/message/ndjson.ts";
 
 const lines = (body: string, max = 100): string[] | null =>
   splitLines(Buffer.from(body), max)?.map((line) => line.toString()) ?? null;

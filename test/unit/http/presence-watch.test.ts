@@ -2,9 +2,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { findUnresponsivePeers } from "../../../src/base/runtime/tcp-table.js";
-import { PresenceWatch } from "../../../src/protocols/http/stream/presence-watch.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { findUnresponsivePeers } from "../../../src/base/runtime/tcp-table.ts";
+import { PresenceWatch } from "../../../src/protocols/http/stream/presence-watch.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const table = (peer: string, retransmits: string): string =>
   "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n" +

@@ -1,14 +1,14 @@
 /** Tests HTTP error responses (RFC 9457 problem documents) and CORS headers. */
 import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/base/errors.js";
+import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/base/errors.ts";
 import {
   problemBytes,
   problemOf,
   problemOfError,
   STATUS_BY_CODE,
-} from "../../../src/protocols/http/problem.js";
-import { Cors } from "../../../src/protocols/http/request/origins.js";
+} from "../../../src/protocols/http/problem.ts";
+import { Cors } from "../../../src/protocols/http/request/origins.ts";
 
 const CODES = Object.keys(ERROR_CODES) as ErrorCode[];
 

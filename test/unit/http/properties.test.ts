@@ -2,20 +2,20 @@
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { isPrintable } from "../../../src/base/topic-names/topic-name.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { isPrintable } from "../../../src/base/topic-names/topic-name.ts";
 import {
   propertiesJson,
   propertiesOf,
   propertyHeaders,
-} from "../../../src/protocols/http/message/properties.js";
+} from "../../../src/protocols/http/message/properties.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   type MessageProperties,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { anyText } from "../../support/any-text.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { anyText } from "../../support/any-text.ts";
 
 const request = (headers: Record<string, string>) => ({ headers }) as Pick<IncomingMessage, "headers">;
 const taken = (headers: Record<string, string>) => readMessageProperties(propertiesOf(request(headers)));

@@ -1,17 +1,17 @@
 /** Tests request parsing: content negotiation, the query, the topic in the path, and the publish target. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
-import { preferredType } from "../../../src/protocols/http/request/accept.js";
-import { Query } from "../../../src/protocols/http/request/query.js";
+import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.ts";
+import { preferredType } from "../../../src/protocols/http/request/accept.ts";
+import { Query } from "../../../src/protocols/http/request/query.ts";
 import {
   topicFilterOf,
   topicNameOf,
   topicSegment,
   topicSpellings,
   withTopicInPath,
-} from "../../../src/protocols/http/request/topic-path.js";
-import { RouteTable } from "../../../src/protocols/http/server/app.js";
+} from "../../../src/protocols/http/request/topic-path.ts";
+import { RouteTable } from "../../../src/protocols/http/server/app.ts";
 
 describe("content negotiation (RFC 9110, 12.5.1)", () => {
   const offers = ["application/json", "application/x-ndjson"] as const;

@@ -1,10 +1,10 @@
 /** Tests that a single route declaration provides input validation, handler types and the OpenAPI description. */
 import { expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import { flag, queryOf } from "../../../src/protocols/http/request/query.js";
-import { paramsOf, topicParams } from "../../../src/protocols/http/request/topic-path.js";
-import { openApiText } from "../../../src/protocols/http/routes/openapi.js";
-import { route } from "../../../src/protocols/http/routes/route.js";
+import { flag, queryOf } from "../../../src/protocols/http/request/query.ts";
+import { paramsOf, topicParams } from "../../../src/protocols/http/request/topic-path.ts";
+import { openApiText } from "../../../src/protocols/http/routes/openapi.ts";
+import { route } from "../../../src/protocols/http/routes/route.ts";
 
 const query = {
   name: z.string().min(1),

@@ -1,10 +1,10 @@
 /** Tests the conversion of W3C Trace Context between HTTP headers and message properties. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
-import { traceHeaders, withTrace } from "../../../src/protocols/trace.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { propertyHeaders } from "../../../src/protocols/http/message/properties.ts";
+import { traceHeaders, withTrace } from "../../../src/protocols/trace.ts";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 const traceparent = `00-${"a1".repeat(16)}-${"b2".repeat(8)}-01`;
 const headers = { traceparent, tracestate: "a=1" };

@@ -1,14 +1,14 @@
 /** Compares the topic tree, which is built from a sorted list, with a naive implementation. Also tests the caching of large selections. */
 import fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";
-import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
-import { TreeSelection } from "../../../src/protocols/http/tree/selection.js";
-import { Selections } from "../../../src/protocols/http/tree/selections.js";
-import type { ListedTopic } from "../../../src/replica/broker.js";
-import { Holdings } from "../../../src/state-machine/holdings.js";
-import { type Topic, TopicList, Topics } from "../../../src/state-machine/topics/topics.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.ts";
+import { outlineOf } from "../../../src/protocols/http/tree/outline.ts";
+import { TreeSelection } from "../../../src/protocols/http/tree/selection.ts";
+import { Selections } from "../../../src/protocols/http/tree/selections.ts";
+import type { ListedTopic } from "../../../src/replica/broker.ts";
+import { Holdings } from "../../../src/state-machine/holdings.ts";
+import { type Topic, TopicList, Topics } from "../../../src/state-machine/topics/topics.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const listed = (names: readonly string[]): ListedTopic[] =>
   names.toSorted().map((name) => ({ name, nextOffset: 1 }));

@@ -6,12 +6,12 @@ import { Socket } from "node:net";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
-import { BodyReader } from "../../../src/protocols/http/request/body.js";
-import { UploadWatch } from "../../../src/protocols/http/server/connections.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { buffersOf } from "../../support/buffers.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
+import { BodyReader } from "../../../src/protocols/http/request/body.ts";
+import { UploadWatch } from "../../../src/protocols/http/server/connections.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const MIB = 1024 * 1024;
 const CHUNK = Buffer.alloc(64 * 1024);

@@ -5,9 +5,9 @@ import { connect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { afterEach, expect, it, onTestFinished } from "vitest";
 import { WebSocketServer } from "ws";
-import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.js";
-import { clientFrame, Opcode, serverFrames } from "../../support/websocket-frames.js";
-import { bytesFrom } from "../../support/websocket-host.js";
+import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.ts";
+import { clientFrame, Opcode, serverFrames } from "../../support/websocket-frames.ts";
+import { bytesFrom } from "../../support/websocket-host.ts";
 
 const CHUNK_BYTES = 64 * 1024;
 

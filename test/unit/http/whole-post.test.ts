@@ -2,8 +2,8 @@ import { createServer } from "node:http";
 import { Duplex } from "node:stream";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { readWholePost } from "../../../src/protocols/http/server/shortcut.js";
-import { sample } from "../../support/effort.js";
+import { readWholePost } from "../../../src/protocols/http/server/shortcut.ts";
+import { sample } from "../../support/effort.ts";
 
 const post = (...lines: string[]): string =>
   ["POST /a?b HTTP/1.1", "Host: x", "Content-Length: 2", ...lines, "", "hi"].join("\r\n");

@@ -1,8 +1,8 @@
 /** Tests the timeout for CONNECT. It is long while few connections are pending, and is extended while bytes keep arriving. */
 import { beforeEach, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { ConnectDeadline, PendingConnects } from "../../../src/protocols/mqtt/handshake.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { ConnectDeadline, PendingConnects } from "../../../src/protocols/mqtt/handshake.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let pending: PendingConnects;

@@ -1,9 +1,9 @@
 /** Tests splitting a byte stream into MQTT packets. Chunk boundaries must not matter, and a rejected packet must not be buffered. */
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
-import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
-import { packet } from "../../integration/mqtt/support/raw-client.js";
+import { Framer } from "../../../src/protocols/mqtt/packets/framer.ts";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.ts";
+import { packet } from "../../integration/mqtt/support/raw-client.ts";
 
 interface Log {
   readonly headers: [number, number][];

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { HistorySearches } from "../../../src/protocols/mqtt/history-searches.js";
+import { HistorySearches } from "../../../src/protocols/mqtt/history-searches.ts";
 
 it("a long history search waits only for the same user's long searches, even if one fails", async () => {
   const lanes = new HistorySearches();

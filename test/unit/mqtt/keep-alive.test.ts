@@ -1,7 +1,7 @@
 /** Tests the MQTT keep-alive timeout. */
 import { expect, it, vi } from "vitest";
-import { KeepAlive, KeepAliveTimer } from "../../../src/protocols/mqtt/keep-alive.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { KeepAlive, KeepAliveTimer } from "../../../src/protocols/mqtt/keep-alive.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function create(keepAliveSeconds: number): {
   clock: ManualClock;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import type { AckType } from "../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
-import { Reason } from "../../../src/protocols/mqtt/packets/reason-codes.js";
-import { type PublishAck, PublishWindow } from "../../../src/protocols/mqtt/publish-window.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { collect } from "../../support/garbage.js";
+import type { AckType } from "../../../src/protocols/mqtt/packets/acknowledgement.ts";
+import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/protocols/mqtt/packets/protocol.ts";
+import { Reason } from "../../../src/protocols/mqtt/packets/reason-codes.ts";
+import { type PublishAck, PublishWindow } from "../../../src/protocols/mqtt/publish-window.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { collect } from "../../support/garbage.ts";
 
 const DONE: CommandResult = { kind: "done" };
 const FAILED: CommandResult = { kind: "failed", code: "disk_full" };

@@ -1,12 +1,12 @@
 /** Tests that a SUBSCRIBE or UNSUBSCRIBE takes the same work however many subscriptions the client has. */
 import { expect, test } from "vitest";
-import { Hub } from "../../integration/mqtt/support/hub.js";
-import { startMqtt } from "../../integration/mqtt/support/server.js";
-import { KEPT } from "../../integration/mqtt/support/v5.js";
-import { callsDuring } from "../../support/call-count.js";
-import { until } from "../../support/until.js";
-import { change, grant, limit, user } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { Hub } from "../../integration/mqtt/support/hub.ts";
+import { startMqtt } from "../../integration/mqtt/support/server.ts";
+import { KEPT } from "../../integration/mqtt/support/v5.ts";
+import { callsDuring } from "../../support/call-count.ts";
+import { until } from "../../support/until.ts";
+import { change, grant, limit, user } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 const ROUNDS = 10;
 

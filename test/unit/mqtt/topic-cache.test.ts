@@ -1,8 +1,8 @@
 /** Tests that caching decoded topic names does not change any result. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
-import { TopicCache } from "../../../src/protocols/mqtt/packets/topic-cache.js";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.ts";
+import { TopicCache } from "../../../src/protocols/mqtt/packets/topic-cache.ts";
 
 function answer(cache: TopicCache, bytes: Buffer): string | null {
   const padded = Buffer.concat([Buffer.from("<"), bytes, Buffer.from(">")]);

@@ -5,16 +5,16 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { keptAlive } from "../../../src/node/front.js";
-import { Lifecycle } from "../../../src/node/lifecycle.js";
-import { startNode } from "../../../src/node/node.js";
-import { GROUP, openDataDirectory } from "../../../src/replica/directory/data-directory.js";
-import { turnOfLoop } from "../../support/memory-group.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { keptAlive } from "../../../src/node/front.ts";
+import { Lifecycle } from "../../../src/node/lifecycle.ts";
+import { startNode } from "../../../src/node/node.ts";
+import { GROUP, openDataDirectory } from "../../../src/replica/directory/data-directory.ts";
+import { turnOfLoop } from "../../support/memory-group.ts";
 
 const listeners = (): number =>
   process.getActiveResourcesInfo().filter((kind) => kind === "TCPServerWrap").length;

@@ -1,11 +1,11 @@
 /** Tests that all errors about a damaged directory give the remedy in docs/reference/errors.md. */
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
-import { logCorrupt } from "../../../cluster/log/recovery.js";
-import { decodeHeader } from "../../../cluster/log/segment-header.js";
-import { refusalText } from "../../../cluster/transport/handshake.js";
-import { corruptStateError as recordCorrupt } from "../../../src/state-machine/records/records.js";
-import { storeCorrupt as segmentCorrupt } from "../../../src/store/messages/format/segment-format.js";
+import { logCorrupt } from "../../../cluster/log/recovery.ts";
+import { decodeHeader } from "../../../cluster/log/segment-header.ts";
+import { refusalText } from "../../../cluster/transport/handshake.ts";
+import { corruptStateError as recordCorrupt } from "../../../src/state-machine/records/records.ts";
+import { storeCorrupt as segmentCorrupt } from "../../../src/store/messages/format/segment-format.ts";
 
 const messageOf = (task: () => unknown): string => {
   try {

@@ -1,8 +1,8 @@
 /** Tests the timings that are derived from `--election-timeout`. */
 import { expect, test } from "vitest";
-import { timingsFor } from "../../../cluster/transport/timings.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { raftLimits } from "../../../src/node/ports.js";
+import { timingsFor } from "../../../cluster/transport/timings.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { raftLimits } from "../../../src/node/ports.ts";
 
 test.each([
   [250, 5, 1_000],

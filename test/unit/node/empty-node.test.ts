@@ -1,13 +1,13 @@
 /** Tests what a node with `--auto-replace` and no data decides to do, based on its handshakes with peers. */
 import { expect, test } from "vitest";
-import type { InboundDial, PeerIdentity, ProbeResult } from "../../../cluster/transport/handshake.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { EmptyNode } from "../../../src/node/empty-node.js";
-import { Lifecycle } from "../../../src/node/lifecycle.js";
-import { type PeerGate, silentTransport } from "../../../src/node/peers.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { turnOfLoop } from "../../support/memory-group.js";
+import type { InboundDial, PeerIdentity, ProbeResult } from "../../../cluster/transport/handshake.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { EmptyNode } from "../../../src/node/empty-node.ts";
+import { Lifecycle } from "../../../src/node/lifecycle.ts";
+import { type PeerGate, silentTransport } from "../../../src/node/peers.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { turnOfLoop } from "../../support/memory-group.ts";
 
 const FOUNDERS = { initialCluster: ["1", "2", "3"].map((id) => ({ id, peer: `h${id}:1` })) };
 const JOINER = { joinUrl: "http://127.0.0.1:1" };

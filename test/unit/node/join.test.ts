@@ -2,8 +2,8 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { joinCluster } from "../../../src/node/join.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { joinCluster } from "../../../src/node/join.ts";
 
 const MEMBER = { id: "4", peer: "h4:1", tag: "t4", wantsVote: true };
 const TICKET = {

@@ -1,8 +1,8 @@
 /** Tests when a node is ready and accepts requests, and how long it tolerates having no leader. */
 import { beforeEach, expect, test } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { Lifecycle, StoppedEarly } from "../../../src/node/lifecycle.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { Lifecycle, StoppedEarly } from "../../../src/node/lifecycle.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let lifecycle: Lifecycle;

@@ -2,13 +2,13 @@
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
-import type { Roster } from "../../../cluster/base/types.js";
-import type { Origin } from "../../../cluster/node.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
-import { createPeerSide, type PeerGate, type PeerSide, systemNetwork } from "../../../src/node/peers.js";
-import type { JoinTicket } from "../../../src/replica/cluster-control.js";
-import type { DataDirectory } from "../../../src/replica/directory/data-directory.js";
+import type { Roster } from "../../../cluster/base/types.ts";
+import type { Origin } from "../../../cluster/node.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig, type ServeConfig } from "../../../src/config/config.ts";
+import { createPeerSide, type PeerGate, type PeerSide, systemNetwork } from "../../../src/node/peers.ts";
+import type { JoinTicket } from "../../../src/replica/cluster-control.ts";
+import type { DataDirectory } from "../../../src/replica/directory/data-directory.ts";
 
 const TICKET: JoinTicket = {
   clusterId: "c",

@@ -2,10 +2,10 @@
 
 import { performance } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { postMessage } from "../../support/http-calls.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { startTestNode } from "../../support/test-node.js";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { postMessage } from "../../support/http-calls.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 test("an idle single node with a peer port fires fewer than eight timers a second, and still serves", async () => {
   const clock = new ManualClock(Date.now());

@@ -1,12 +1,12 @@
 /** Tests how event loop stalls are attributed to causes, with a manual clock and then with real stalls. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { asJob, notePiece } from "../../../common/job-notes.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { StallSensor } from "../../../src/base/runtime/stall-sensor.js";
-import { systemThreadMeter } from "../../../src/base/runtime/thread-times.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { until } from "../../support/until.js";
+import { asJob, notePiece } from "../../../common/job-notes.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { StallSensor } from "../../../src/base/runtime/stall-sensor.ts";
+import { systemThreadMeter } from "../../../src/base/runtime/thread-times.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { until } from "../../support/until.ts";
 
 function script() {
   const clock = new ManualClock();

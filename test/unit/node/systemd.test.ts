@@ -2,12 +2,12 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { setImmediate } from "node:timers/promises";
 import { expect, it, onTestFinished } from "vitest";
-import { silentLogger as logger } from "../../../src/base/runtime/logger.js";
-import { SystemdNotifier, startUnderSystemd } from "../../../src/cli/serve/systemd.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { Lifecycle } from "../../../src/node/lifecycle.js";
-import { testDirectory } from "../../support/cleanup.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { silentLogger as logger } from "../../../src/base/runtime/logger.ts";
+import { SystemdNotifier, startUnderSystemd } from "../../../src/cli/serve/systemd.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { Lifecycle } from "../../../src/node/lifecycle.ts";
+import { testDirectory } from "../../support/cleanup.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function starting(awaited: string, lacksPeers: boolean) {
   const clock = new ManualClock();

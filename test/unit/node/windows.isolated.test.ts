@@ -2,13 +2,13 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { lockDirectory } from "../../../cluster/log/directory-lock.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { loadAndStart } from "../../../src/node/launch.js";
-import { openDataDirectory } from "../../../src/replica/directory/data-directory.js";
-import { restoreInto } from "../../../src/services/backup/restore.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { lockDirectory } from "../../../cluster/log/directory-lock.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { loadAndStart } from "../../../src/node/launch.ts";
+import { openDataDirectory } from "../../../src/replica/directory/data-directory.ts";
+import { restoreInto } from "../../../src/services/backup/restore.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 const CONFIG = { ...defaultConfig(), httpPort: 0, mqttPort: 0 };
 

@@ -1,16 +1,16 @@
 /** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { outageText } from "../../../common/outage.js";
-import { TRANSPORT_ERRORS } from "../../../src/base/connection-errors.js";
-import { adviceOn } from "../../../src/services/overview/clients/advice.js";
-import { diagnose } from "../../../src/services/overview/clients/client-state.js";
+import { outageText } from "../../../common/outage.ts";
+import { TRANSPORT_ERRORS } from "../../../src/base/connection-errors.ts";
+import { adviceOn } from "../../../src/services/overview/clients/advice.ts";
+import { diagnose } from "../../../src/services/overview/clients/client-state.ts";
 import {
   type ClientEventInput,
   ClientEvents,
   CONNECTIONS_MAX,
   EVENTS_PER_KIND_MAX,
-} from "../../../src/services/overview/clients/events.js";
-import { wordingOf } from "../../../src/services/trace/verdict.js";
+} from "../../../src/services/overview/clients/events.ts";
+import { wordingOf } from "../../../src/services/trace/verdict.ts";
 
 const BYTES_MAX = 400_000;
 const ARRIVED: ClientEventInput = { kind: "connected" };

@@ -1,7 +1,7 @@
 /** Tests how the events that nodes remember are merged with those stored under `$clients/`. */
 import { expect, it } from "vitest";
-import { mergeEvents } from "../../../src/services/overview/clients/history.js";
-import type { EventAtNode } from "../../../src/services/overview/clients/shapes.js";
+import { mergeEvents } from "../../../src/services/overview/clients/history.ts";
+import type { EventAtNode } from "../../../src/services/overview/clients/shapes.ts";
 
 /** Parses events written as "TIME NODE CAUSE [ADDRESS]", newest first. The cause "in" is a connect. */
 function eventsOf(lines: readonly string[]): EventAtNode[] {

@@ -1,15 +1,15 @@
 /** Counts the sessions and event histories that a page of sessions or clients examines. */
 import { expect, it } from "vitest";
-import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
-import { ClientEvents } from "../../../src/services/overview/clients/events.js";
-import { ClientFinder, type FinderSources } from "../../../src/services/overview/clients/finder.js";
-import { searchByLag } from "../../../src/services/overview/clients/sessions.js";
-import { SharedIds } from "../../../src/services/overview/clients/shared-ids.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { Holdings } from "../../../src/state-machine/holdings.js";
-import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { Ranking } from "../../../src/protocols/http/routes/ranking.ts";
+import { ClientEvents } from "../../../src/services/overview/clients/events.ts";
+import { ClientFinder, type FinderSources } from "../../../src/services/overview/clients/finder.ts";
+import { searchByLag } from "../../../src/services/overview/clients/sessions.ts";
+import { SharedIds } from "../../../src/services/overview/clients/shared-ids.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { Holdings } from "../../../src/state-machine/holdings.ts";
+import { Sessions } from "../../../src/state-machine/sessions/sessions.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 function fleet(size: number, eventBytes = 16 * 1024 * 1024) {
   const [clock, random] = [new ManualClock(), seededRandom(size)];

@@ -2,9 +2,9 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { directoryProblems, watchDirectory } from "../../../src/services/overview/health/data-directory.js";
-import { emptyFolder } from "../../integration/cli/pseudo-terminal.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { directoryProblems, watchDirectory } from "../../../src/services/overview/health/data-directory.ts";
+import { emptyFolder } from "../../integration/cli/pseudo-terminal.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 it("a deleted directory is a critical problem", async () => {
   const clock = new ManualClock();

@@ -1,9 +1,9 @@
 /** Tests how the cluster's problems and fault tolerance are derived from each member's view of the cluster. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
-import { catchUpProblems, diagnose } from "../../../src/services/overview/health/diagnosis.js";
-import { toleranceOf } from "../../../src/services/overview/members/tolerance.js";
-import { disk, type Faults, idsOf, statusOf, viewsOf } from "./member-views.js";
+import { catchUpProblems, diagnose } from "../../../src/services/overview/health/diagnosis.ts";
+import { toleranceOf } from "../../../src/services/overview/members/tolerance.ts";
+import { disk, type Faults, idsOf, statusOf, viewsOf } from "./member-views.ts";
 
 const HUNG = disk({ hungMs: 12_000 });
 const LEADERLESS = { leaderId: "", isCutOff: true };

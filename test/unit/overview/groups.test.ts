@@ -1,11 +1,11 @@
 /** Tests that each cause of a shared subscription's backlog or losses has its own problem and remedy. */
 import { expect, it } from "vitest";
-import type { OverviewProblem } from "../../../src/services/overview/base/report.js";
-import { GroupEndings } from "../../../src/services/overview/health/group-endings.js";
-import { groupProblems } from "../../../src/services/overview/health/groups.js";
-import { HOUR_MS, SLOW } from "../../../src/services/overview/health/problems.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { GROUP, World } from "../groups/world.js";
+import type { OverviewProblem } from "../../../src/services/overview/base/report.ts";
+import { GroupEndings } from "../../../src/services/overview/health/group-endings.ts";
+import { groupProblems } from "../../../src/services/overview/health/groups.ts";
+import { HOUR_MS, SLOW } from "../../../src/services/overview/health/problems.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { GROUP, World } from "../groups/world.ts";
 
 const many = (topic: string): string[] => Array.from({ length: SLOW.messages + 10 }, () => topic);
 const KEEP = { kind: "put-group", ...GROUP, workers: null, seek: null } as const;

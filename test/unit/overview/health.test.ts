@@ -1,32 +1,32 @@
 /** Tests when a node's measurements are reported as problems in the cluster overview, and when those problems clear. */
 import { describe, expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { StallSensor } from "../../../src/base/runtime/stall-sensor.js";
-import type { OverviewProblem } from "../../../src/services/overview/base/report.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { StallSensor } from "../../../src/base/runtime/stall-sensor.ts";
+import type { OverviewProblem } from "../../../src/services/overview/base/report.ts";
 import {
   clusterVersionProblems,
   versionLimitProblems,
-} from "../../../src/services/overview/health/cluster-version.js";
-import { consumerProblems } from "../../../src/services/overview/health/consumers.js";
-import { loginServiceProblems, MINUTE_MS } from "../../../src/services/overview/health/problems.js";
+} from "../../../src/services/overview/health/cluster-version.ts";
+import { consumerProblems } from "../../../src/services/overview/health/consumers.ts";
+import { loginServiceProblems, MINUTE_MS } from "../../../src/services/overview/health/problems.ts";
 import {
   busyProblems,
   clockProblems,
   descriptorProblems,
-} from "../../../src/services/overview/health/process.js";
+} from "../../../src/services/overview/health/process.ts";
 import {
   fallingBehindProblems,
   leaderChangeProblems,
-} from "../../../src/services/overview/health/replication.js";
-import { STALLED_MS, StalledConsumers } from "../../../src/services/overview/health/stalled-consumers.js";
-import { backlogProblems, backupProblems } from "../../../src/services/overview/health/storage.js";
-import { droppedProblems, overloadProblems } from "../../../src/services/overview/health/traffic.js";
-import { History } from "../../../src/services/overview/statistics/history.js";
-import { Meters, STEP_MS } from "../../../src/services/overview/statistics/meters.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import { ManualClock } from "../../support/manual-clock.js";
+} from "../../../src/services/overview/health/replication.ts";
+import { STALLED_MS, StalledConsumers } from "../../../src/services/overview/health/stalled-consumers.ts";
+import { backlogProblems, backupProblems } from "../../../src/services/overview/health/storage.ts";
+import { droppedProblems, overloadProblems } from "../../../src/services/overview/health/traffic.ts";
+import { History } from "../../../src/services/overview/statistics/history.ts";
+import { Meters, STEP_MS } from "../../../src/services/overview/statistics/meters.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const named = (problems: Iterable<OverviewProblem>): string =>
   [...problems].map(({ kind, node }) => `${kind} ${node}`).join();

@@ -1,7 +1,7 @@
 /** Tests how long the cluster overview lists a dead edge as a problem. */
 import { beforeEach, expect, it } from "vitest";
-import { LostEdges } from "../../../src/services/lost-edges.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { LostEdges } from "../../../src/services/lost-edges.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let up: string[];

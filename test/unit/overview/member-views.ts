@@ -1,6 +1,6 @@
 /** Builds the members' views of a healthy cluster, for tests that then break one thing. */
-import type { NodeStatus } from "../../../src/replica/broker.js";
-import type { MemberView } from "../../../src/services/overview/members/member-views.js";
+import type { NodeStatus } from "../../../src/replica/broker.ts";
+import type { MemberView } from "../../../src/services/overview/members/member-views.ts";
 
 export interface Faults {
   readonly down?: readonly string[];

@@ -1,10 +1,10 @@
 /** Tests that a page of a node's connections costs little for the connections that are not on it. */
 import { expect, it, vi } from "vitest";
-import { NodeClients } from "../../../src/services/overview/clients/node-clients.js";
-import { Lags } from "../../../src/services/overview/statistics/lags.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { NodeClients } from "../../../src/services/overview/clients/node-clients.ts";
+import { Lags } from "../../../src/services/overview/statistics/lags.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 it("a page of 10 among 1,000 connections counts the lag of only those 10", async () => {
   const clock = new ManualClock();

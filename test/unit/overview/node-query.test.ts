@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { type NodeLinks, NodeQuery } from "../../../src/replica/peers/node-query.js";
+import { type NodeLinks, NodeQuery } from "../../../src/replica/peers/node-query.ts";
 
 it("a query to all nodes returns their responses, and lists the nodes that gave no valid response", async () => {
   let served = (_question: unknown): Promise<unknown> => Promise.reject(new Error("nothing is served"));

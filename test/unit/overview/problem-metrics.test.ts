@@ -1,11 +1,11 @@
 /** Tests how long a scrape of the problem gauges waits, and how often it queries the cluster. */
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import type { OverviewProblem } from "../../../src/services/overview/base/report.js";
-import { problem } from "../../../src/services/overview/health/problems.js";
-import { registerProblemMetrics } from "../../../src/services/overview/metrics/problem-metrics.js";
-import { forScrapes } from "../../../src/services/overview/statistics/lags.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import type { OverviewProblem } from "../../../src/services/overview/base/report.ts";
+import { problem } from "../../../src/services/overview/health/problems.ts";
+import { registerProblemMetrics } from "../../../src/services/overview/metrics/problem-metrics.ts";
+import { forScrapes } from "../../../src/services/overview/statistics/lags.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const diskFullAt = (node: string) => problem("disk_full", true, { node, cause: "", remedy: "" });
 const settle = () => new Promise((resolve) => setImmediate(resolve));

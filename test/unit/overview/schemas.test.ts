@@ -1,6 +1,6 @@
 /** Tests the warning about a schema's refusals, and the sum of a trial's pages. */
 import { expect, it } from "vitest";
-import { schemaProblems } from "../../../src/services/overview/health/schemas.js";
+import { schemaProblems } from "../../../src/services/overview/health/schemas.ts";
 
 const lastRefusal = {
   atMs: 0,

@@ -1,8 +1,8 @@
 /** Tests the rule by which takeovers at several processes show that devices share a client id. */
 import { beforeEach, expect, it } from "vitest";
-import type { NodeLinks } from "../../../src/replica/peers/node-query.js";
-import { SharedIds } from "../../../src/services/overview/clients/shared-ids.js";
-import { SHARED_ID, Takeovers } from "../../../src/services/overview/clients/takeovers.js";
+import type { NodeLinks } from "../../../src/replica/peers/node-query.ts";
+import { SharedIds } from "../../../src/services/overview/clients/shared-ids.ts";
+import { SHARED_ID, Takeovers } from "../../../src/services/overview/clients/takeovers.ts";
 
 const NODES = ["1", "2", "3"];
 

@@ -1,15 +1,15 @@
 /** Compares the sorted pages of topics with a plain sort, and counts the topics that a page examines. */
 import { expect, it } from "vitest";
-import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
-import { Meters } from "../../../src/services/overview/statistics/meters.js";
-import { searchTopics, type TopicSearch } from "../../../src/services/overview/statistics/topic-ranks.js";
-import { Holdings } from "../../../src/state-machine/holdings.js";
-import { Topics } from "../../../src/state-machine/topics/topics.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, FOREVER, policy, Stream, topicOf } from "../contracts/message-store.stream.js";
-import { opened } from "../store/store-on-disk.js";
+import { Ranking } from "../../../src/protocols/http/routes/ranking.ts";
+import { Meters } from "../../../src/services/overview/statistics/meters.ts";
+import { searchTopics, type TopicSearch } from "../../../src/services/overview/statistics/topic-ranks.ts";
+import { Holdings } from "../../../src/state-machine/holdings.ts";
+import { Topics } from "../../../src/state-machine/topics/topics.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, FOREVER, policy, Stream, topicOf } from "../contracts/message-store.stream.ts";
+import { opened } from "../store/store-on-disk.ts";
 
 type Figure = TopicSearch["figure"];
 const FIGURES = ["messages", "bytes", "messagesIn", "bytesIn"] as const;

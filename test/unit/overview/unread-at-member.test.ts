@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { NodeLinks } from "../../../src/replica/peers/node-query.js";
-import { UnreadAtMember } from "../../../src/services/overview/statistics/unread-at-member.js";
+import type { NodeLinks } from "../../../src/replica/peers/node-query.ts";
+import { UnreadAtMember } from "../../../src/services/overview/statistics/unread-at-member.ts";
 
 test("an edge omits the QoS 0 messages of an offline session", async () => {
   const handlers = new Map();

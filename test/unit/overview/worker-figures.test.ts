@@ -1,11 +1,11 @@
 /** Tests how a node sums its workers' statistics, including those of slow, frozen and dead workers. */
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import type { NodeLinks } from "../../../src/replica/peers/node-query.js";
-import { silenceProblems } from "../../../src/services/overview/health/problems.js";
-import { NodeMetrics } from "../../../src/services/overview/metrics/node-metrics.js";
-import { type ProcessStats, WorkerTally } from "../../../src/services/overview/statistics/worker-tally.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import type { NodeLinks } from "../../../src/replica/peers/node-query.ts";
+import { silenceProblems } from "../../../src/services/overview/health/problems.ts";
+import { NodeMetrics } from "../../../src/services/overview/metrics/node-metrics.ts";
+import { type ProcessStats, WorkerTally } from "../../../src/services/overview/statistics/worker-tally.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function stage() {
   const clock = new ManualClock();

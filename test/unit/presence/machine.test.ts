@@ -1,17 +1,17 @@
 /** Tests presence and client status messages in the state machine, which is restarted from its records after every step. */
 
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { change, grant, revoke, TOKEN, user } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { appended, type Driver, START_MS, story } from "../state-machine/driver.js";
-import { open, publish } from "../state-machine/fleet-commands.js";
-import { holdOf, releaseOf } from "./script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { change, grant, revoke, TOKEN, user } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { appended, type Driver, START_MS, story } from "../state-machine/driver.ts";
+import { open, publish } from "../state-machine/fleet-commands.ts";
+import { holdOf, releaseOf } from "./script.ts";
 
 const TICK: Command = { kind: "tick" };
 const UP: Command = { kind: "node-up", mqtt: "" };

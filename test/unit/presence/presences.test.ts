@@ -1,15 +1,15 @@
 /** Tests how a node starts and ends the presence of its connections, using a fake log whose results the test controls. */
 
 import { expect, it, vi } from "vitest";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import type { ErrorCode } from "../../../src/base/errors.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import type { AccessListener } from "../../../src/replica/broker.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
-import { PresenceService } from "../../../src/services/presences.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { user } from "../access/changes.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import type { ErrorCode } from "../../../src/base/errors.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import type { AccessListener } from "../../../src/replica/broker.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
+import { PresenceService } from "../../../src/services/presences.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { user } from "../access/changes.ts";
 
 /** With `refusal`, the node rejects every command with that code. */
 function setUp(refusal?: ErrorCode) {

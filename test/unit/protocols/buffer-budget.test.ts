@@ -4,10 +4,10 @@ import { Writable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
-import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
-import { SendQueue } from "../../../src/protocols/send-queue.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
+import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.ts";
+import { SendQueue } from "../../../src/protocols/send-queue.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function budgetOf(bytesMax: number) {
   const clock = new ManualClock();

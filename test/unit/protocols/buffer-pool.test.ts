@@ -1,10 +1,10 @@
 /** Tests that connections and large transfers share one pool of memory. */
 import { expect, it } from "vitest";
-import { BufferPool, poolBytesOf } from "../../../src/base/limits/buffer-pool.js";
-import { BufferAccount } from "../../../src/protocols/buffer-budget.js";
-import { Transfer } from "../../../src/protocols/transfer-queue.js";
-import { buffersOf } from "../../support/buffers.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { BufferPool, poolBytesOf } from "../../../src/base/limits/buffer-pool.ts";
+import { BufferAccount } from "../../../src/protocols/buffer-budget.ts";
+import { Transfer } from "../../../src/protocols/transfer-queue.ts";
+import { buffersOf } from "../../support/buffers.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const MIB = 1024 * 1024;
 

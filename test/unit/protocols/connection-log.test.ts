@@ -1,14 +1,14 @@
 /** Tests the rate limit on connect and disconnect log lines. test/integration/mqtt/connection-lines.test.ts tests their content. */
 import { expect, it } from "vitest";
-import { createLogger } from "../../../src/base/runtime/logger.js";
+import { createLogger } from "../../../src/base/runtime/logger.ts";
 import {
   ConnectionLog,
   DISCONNECTED,
   KICKED,
   LINES_PER_PERIOD_MAX,
   PERIOD_MS,
-} from "../../../src/protocols/connection-log.js";
-import { ManualClock } from "../../support/manual-clock.js";
+} from "../../../src/protocols/connection-log.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const CLIENT = { id: "c", user: "", address: "192.0.2.1:9" };
 

@@ -1,7 +1,7 @@
 /** Tests the queue in which accepted connections wait until the server starts to read from them. */
 import { expect, it } from "vitest";
-import { Intake } from "../../../src/protocols/listen/ports.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { Intake } from "../../../src/protocols/listen/ports.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function intakeOf(isBusy?: () => boolean) {
   const clock = new ManualClock();

@@ -1,13 +1,13 @@
 /** Tests encoding and decoding a message's stored properties, and rejecting invalid ones. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { JangadaError } from "../../../src/base/errors.js";
+import { JangadaError } from "../../../src/base/errors.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/state-machine/message-properties.js";
-import { bytes } from "../../integration/mqtt/support/raw-client.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { bytes } from "../../integration/mqtt/support/raw-client.ts";
 
 const text = fc.string({ unit: "grapheme", maxLength: 8 }).filter((one) => !one.includes("\0"));
 const properties = fc.record({

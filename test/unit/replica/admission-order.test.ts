@@ -1,18 +1,18 @@
 /** Tests the order of the admission checks, and when the capacity reserved for a command is released. */
 
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { DiskStatus } from "../../../src/replica/admission/check.js";
-import type { Reservation } from "../../../src/replica/admission/ledger.js";
-import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { Failed } from "../../../src/state-machine/effects.js";
-import { admissionOf } from "../../support/admission.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { loginOf, withUsers } from "../state-machine/user-script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { DiskStatus } from "../../../src/replica/admission/check.ts";
+import type { Reservation } from "../../../src/replica/admission/ledger.ts";
+import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { Failed } from "../../../src/state-machine/effects.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { loginOf, withUsers } from "../state-machine/user-script.ts";
 
 const FULL: DiskStatus = { refuses: "growth", isPaused: false, spareBytes: 1e9 };
 

@@ -1,30 +1,30 @@
 /** Tests admission control on a real state machine, by submitting commands as the protocol servers do. */
 
 import { describe, expect, it } from "vitest";
-import type { Identity } from "../../../src/base/access/model.js";
-import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
-import { Reservation } from "../../../src/replica/admission/ledger.js";
-import { Replica } from "../../../src/replica/applying/replica.js";
-import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
-import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.ts";
+import { Reservation } from "../../../src/replica/admission/ledger.ts";
+import { Replica } from "../../../src/replica/applying/replica.ts";
+import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.ts";
+import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
 import {
   NEWEST_CLUSTER_VERSION,
   OLDEST_SERVING_VERSION,
-} from "../../../src/state-machine/cluster-version.js";
-import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { WrittenBytes } from "../../../src/state-machine/written-bytes.js";
-import { admissionOf } from "../../support/admission.js";
-import { MemoryStateStore } from "../../support/memory-state-store.js";
-import { MemoryMessageStore } from "../../support/memory-store.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import { delayOf, everyOf } from "../state-machine/delay-script.js";
-import { appended } from "../state-machine/driver.js";
-import { GRANTED, GROUPED, PLAIN, RULES, transactionOf } from "../state-machine/greedy-commands.js";
-import { open, TICK, willOf } from "../state-machine/session-script.js";
+} from "../../../src/state-machine/cluster-version.ts";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { WrittenBytes } from "../../../src/state-machine/written-bytes.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { MemoryStateStore } from "../../support/memory-state-store.ts";
+import { MemoryMessageStore } from "../../support/memory-store.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import { delayOf, everyOf } from "../state-machine/delay-script.ts";
+import { appended } from "../state-machine/driver.ts";
+import { GRANTED, GROUPED, PLAIN, RULES, transactionOf } from "../state-machine/greedy-commands.ts";
+import { open, TICK, willOf } from "../state-machine/session-script.ts";
 
 const MIB = 2 ** 20;
 const LIMIT = 8 * MIB;

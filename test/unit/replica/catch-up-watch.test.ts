@@ -1,8 +1,8 @@
 /** Tests the progress messages that a node logs while it catches up with the cluster. */
 import { expect, test, vi } from "vitest";
-import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
-import { CatchUpWatch } from "../../../src/replica/watches/catch-up-watch.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import type { MemberCatchUp } from "../../../cluster/catch-ups.ts";
+import { CatchUpWatch } from "../../../src/replica/watches/catch-up-watch.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 test("a node that is catching up logs its progress every five seconds, until a leader confirms that it is done", async () => {
   const [clock, matches, lines] = [new ManualClock(), vi.fn(), [] as string[]];

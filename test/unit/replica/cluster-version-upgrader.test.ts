@@ -1,9 +1,9 @@
 /** Tests that the leader proposes a new cluster version exactly once, when every member and edge supports it. */
 import { beforeEach, expect, it, vi } from "vitest";
-import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.ts";
+import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let submitted: Command[];

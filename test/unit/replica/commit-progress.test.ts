@@ -1,10 +1,10 @@
 /** Tests when a process concludes that it cannot commit. */
 import { expect, it, test } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { CommitProgress } from "../../../src/replica/submitting/commit-progress.js";
-import { ContactWatch } from "../../../src/replica/watches/contact-watch.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { statusOf } from "../overview/member-views.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { CommitProgress } from "../../../src/replica/submitting/commit-progress.ts";
+import { ContactWatch } from "../../../src/replica/watches/contact-watch.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { statusOf } from "../overview/member-views.ts";
 
 interface State {
   readonly pendingCommands?: number;

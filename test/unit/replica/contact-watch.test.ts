@@ -1,12 +1,12 @@
 /** Tests when a node whose linearizable reads all fail considers itself cut off from the cluster. */
 import { expect, it, vi } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Lifecycle } from "../../../src/node/lifecycle.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
-import { CommitProgress } from "../../../src/replica/submitting/commit-progress.js";
-import { ContactWatch } from "../../../src/replica/watches/contact-watch.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { statusOf } from "../overview/member-views.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { Lifecycle } from "../../../src/node/lifecycle.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
+import { CommitProgress } from "../../../src/replica/submitting/commit-progress.ts";
+import { ContactWatch } from "../../../src/replica/watches/contact-watch.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { statusOf } from "../overview/member-views.ts";
 
 function setUp(isAlone = false) {
   const clock = new ManualClock();

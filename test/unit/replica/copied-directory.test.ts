@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { awaitedByCopy, handleCopiedDirectory } from "../../../src/replica/directory/copied-directory.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { awaitedByCopy, handleCopiedDirectory } from "../../../src/replica/directory/copied-directory.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
 
 /** Runs handleCopiedDirectory. The first `failures` attempts to renew the event id tag fail, as on a full disk. */
 async function start({ isCopy = true, isOnlyVoter = true, failures = 0 }) {

@@ -7,7 +7,7 @@ import {
   type DataDirectory,
   openDataDirectory,
   setDataAside,
-} from "../../../src/replica/directory/data-directory.js";
+} from "../../../src/replica/directory/data-directory.ts";
 
 const NOW_MS = 1_000;
 let root: string;

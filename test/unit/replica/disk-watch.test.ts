@@ -1,12 +1,12 @@
 /** Tests that writes are rejected before the disk is full, and accepted again once there is clearly enough free space. */
 import { tmpdir } from "node:os";
 import { describe, expect, it, vi } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { DiskWatch } from "../../../src/replica/disk/disk-watch.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { type DiskSpace, diskSpace } from "../../../src/store/file-system.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { DiskWatch } from "../../../src/replica/disk/disk-watch.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { type DiskSpace, diskSpace } from "../../../src/store/file-system.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 const MIB = 1024 * 1024;
 const nothing = async (): Promise<void> => undefined;

@@ -3,10 +3,10 @@ import { expect, it } from "vitest";
 import {
   createEmptyTopicsCheck,
   type EmptyTopicsOptions,
-} from "../../../src/replica/maintenance/empty-topics.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "../state-machine/driver.js";
+} from "../../../src/replica/maintenance/empty-topics.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "../state-machine/driver.ts";
 
 const TOPICS_MAX = 100;
 

@@ -1,6 +1,6 @@
 /** Tests formatting and parsing of event ids, which are opaque to users. */
 import { describe, expect, test } from "vitest";
-import { EventIds } from "../../../src/replica/reading/event-id.js";
+import { EventIds } from "../../../src/replica/reading/event-id.ts";
 
 const formerTags = [
   { tag: "old1", through: 4 },

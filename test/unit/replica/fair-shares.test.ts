@@ -1,17 +1,17 @@
 /** Tests which user a node rejects near a shared limit, and whose undelivered messages it drops first. */
 
 import { describe, expect, it } from "vitest";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { admissionOf, type TestAdmission } from "../../support/admission.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import type { Driver } from "../state-machine/driver.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { open, subscribe, willOf } from "../state-machine/session-script.js";
-import { by, consumerOf, loginOf, presenceOf, withUsers } from "../state-machine/user-script.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { chargedBytesOf } from "../../../src/base/limits/limits.ts";
+import { NeededMessages } from "../../../src/services/retention/needed-messages.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { admissionOf, type TestAdmission } from "../../support/admission.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import type { Driver } from "../state-machine/driver.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { open, subscribe, willOf } from "../state-machine/session-script.ts";
+import { by, consumerOf, loginOf, presenceOf, withUsers } from "../state-machine/user-script.ts";
 
 const LIMIT = 2 ** 19;
 const payload = new Uint8Array(1_000);

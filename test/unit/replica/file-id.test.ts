@@ -1,6 +1,6 @@
 /** Tests which differences between two file ids count as proof of a copy. */
 import { expect, it } from "vitest";
-import { type FileSystemTraits, fileIdOf, isOtherFile } from "../../../src/replica/directory/file-id.js";
+import { type FileSystemTraits, fileIdOf, isOtherFile } from "../../../src/replica/directory/file-id.ts";
 
 const SYSTEMS: Readonly<Record<string, FileSystemTraits>> = {
   ext4: { type: 0xef53, hasBirthTimes: true, keepsInodes: true },

@@ -1,20 +1,20 @@
 /** Tests that alarms for silent topics are paused while the node rejects a user's writes because its disk is full. */
 
 import { expect, it } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { DiskStatus } from "../../../src/replica/admission/check.js";
-import { FullSignal } from "../../../src/replica/admission/full-signal.js";
-import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { admissionOf } from "../../support/admission.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { by, loginOf, withUsers } from "../state-machine/user-script.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { DiskStatus } from "../../../src/replica/admission/check.ts";
+import { FullSignal } from "../../../src/replica/admission/full-signal.ts";
+import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { by, loginOf, withUsers } from "../state-machine/user-script.ts";
 
 /** Creates a node with an alarm for one minute of silence. The user "fleet" has used up its disk quota there. */
 function node() {

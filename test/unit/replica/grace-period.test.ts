@@ -1,22 +1,22 @@
 /** Tests the retention grace period, which defers a large removal after a restart with lower settings or a clock jump. */
 
 import { describe, expect, it } from "vitest";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/grace-period.js";
-import { ReplicaMaintenance } from "../../../src/services/retention/maintenance.js";
-import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Calendar } from "../../../src/state-machine/stream/calendar.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { sizeServices } from "../../support/retention-services.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { EMPTY_MARK } from "../contracts/message-store.stream.js";
-import { appended, Driver } from "../state-machine/driver.js";
-import { setRule } from "../state-machine/retention-script.js";
-import { open, subscribe } from "../state-machine/session-script.js";
-import { opened } from "../store/store-on-disk.js";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/grace-period.ts";
+import { ReplicaMaintenance } from "../../../src/services/retention/maintenance.ts";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Calendar } from "../../../src/state-machine/stream/calendar.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { sizeServices } from "../../support/retention-services.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { EMPTY_MARK } from "../contracts/message-store.stream.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
+import { setRule } from "../state-machine/retention-script.ts";
+import { open, subscribe } from "../state-machine/session-script.ts";
+import { opened } from "../store/store-on-disk.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

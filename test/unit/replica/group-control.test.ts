@@ -1,9 +1,9 @@
 /** Tests the cluster operations offered to protocol servers: the member list, and the mapping of Raft errors to public codes. */
 import { expect, test } from "vitest";
-import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
-import type { MemberReport } from "../../../cluster/member-reports.js";
-import type { NodeView, RaftNode } from "../../../cluster/node.js";
-import { GroupControl } from "../../../src/replica/group-control.js";
+import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.ts";
+import type { MemberReport } from "../../../cluster/member-reports.ts";
+import type { NodeView, RaftNode } from "../../../cluster/node.ts";
+import { GroupControl } from "../../../src/replica/group-control.ts";
 
 const VIEW: NodeView = {
   role: "leader",

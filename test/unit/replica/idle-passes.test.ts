@@ -3,17 +3,17 @@
  * give the results of a pass over all topics.
  */
 import { expect, it } from "vitest";
-import { EmptyTopicRemover } from "../../../src/replica/maintenance/empty-topic-remover.js";
-import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { fixedTerms, sizeServices } from "../../support/retention-services.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import { EMPTY_MARK } from "../contracts/message-store.stream.js";
-import { opened } from "../store/store-on-disk.js";
+import { EmptyTopicRemover } from "../../../src/replica/maintenance/empty-topic-remover.ts";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { fixedTerms, sizeServices } from "../../support/retention-services.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import { EMPTY_MARK } from "../contracts/message-store.stream.ts";
+import { opened } from "../store/store-on-disk.ts";
 
 const AGE_MS = 60_000;
 const LOOK_MS = 1_000;

@@ -1,23 +1,23 @@
 /** Reads through the broker interface, on a real state machine and a real store that caches either nothing or everything. */
 
 import { afterEach, describe, expect, it } from "vitest";
-import { systemScheduler } from "../../../common/scheduler.js";
-import { AccessEvents } from "../../../src/replica/client-events.js";
-import { LocalBroker } from "../../../src/replica/local-broker.js";
-import { topicsOf } from "../../../src/replica/topic-directory.js";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { TopicBrokers } from "../../../src/topics/registry.js";
-import { admissionOf } from "../../support/admission.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { StoppableWrites } from "../../support/stoppable-writes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { EMPTY_MARK, FOREVER, policy, show } from "../contracts/message-store.stream.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { appended, Driver } from "../state-machine/driver.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { AccessEvents } from "../../../src/replica/client-events.ts";
+import { LocalBroker } from "../../../src/replica/local-broker.ts";
+import { topicsOf } from "../../../src/replica/topic-directory.ts";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { TopicBrokers } from "../../../src/topics/registry.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { StoppableWrites } from "../../support/stoppable-writes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { EMPTY_MARK, FOREVER, policy, show } from "../contracts/message-store.stream.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
 
 const unused = (): never => {
   throw new Error("not asked here");

@@ -2,11 +2,11 @@
 import fs from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
-import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { type DataDirectory, openDataDirectory } from "../../../src/replica/directory/data-directory.js";
-import { LogFileIds } from "../../../src/replica/directory/log-file-ids.js";
-import { encodeIdentity } from "../../../src/replica/directory/node-identity.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { SegmentLog } from "../../../cluster/log/segment-log.ts";
+import { type DataDirectory, openDataDirectory } from "../../../src/replica/directory/data-directory.ts";
+import { LogFileIds } from "../../../src/replica/directory/log-file-ids.ts";
+import { encodeIdentity } from "../../../src/replica/directory/node-identity.ts";
+import { testDirectory } from "../../support/cleanup.ts";
 
 const SEGMENT = "groups/0/log/0000000001.seg";
 const END_MARK = "groups/0/log/end.mark";

@@ -1,16 +1,16 @@
 /** Tests when checkpoints and retention rounds run, and which retention policy each round uses. */
 import { expect, it, vi } from "vitest";
-import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
-import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
-import type { SummaryIndex } from "../../../src/store/series-store.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { MemoryMessageStore } from "../../support/memory-store.js";
-import { fixedTerms, sizeServices } from "../../support/retention-services.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "../state-machine/driver.js";
-import { open, subscribe } from "../state-machine/session-script.js";
+import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.ts";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.ts";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.ts";
+import type { SummaryIndex } from "../../../src/store/series-store.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { MemoryMessageStore } from "../../support/memory-store.ts";
+import { fixedTerms, sizeServices } from "../../support/retention-services.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { open, subscribe } from "../state-machine/session-script.ts";
 
 class Home {
   readonly clock = new ManualClock();

@@ -1,25 +1,25 @@
 /** Tests which commands a member rejects when its memory is full, and how its limits are derived from the available memory. */
 
 import { describe, expect, it } from "vitest";
-import type { MemberMemory } from "../../../cluster/disk-pressure.js";
+import type { MemberMemory } from "../../../cluster/disk-pressure.ts";
 import {
   ALLOWANCES,
   canHold,
   chargedBytesOf,
   memoryFor,
   memoryLimitOf,
-} from "../../../src/base/limits/limits.js";
-import { oldSpaceBytes } from "../../../src/base/runtime/given-memory.js";
-import { memoryFinding } from "../../../src/cli/doctor/examinations.js";
-import type { Reservation } from "../../../src/replica/admission/ledger.js";
-import { THRESHOLDS } from "../../../src/replica/admission/thresholds.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { admissionOf } from "../../support/admission.js";
-import { fatalCodeOf } from "../../support/fatal-code.js";
-import { Driver } from "../state-machine/driver.js";
-import { name, open, publish, subscribe, willOf } from "../state-machine/fleet-commands.js";
+} from "../../../src/base/limits/limits.ts";
+import { oldSpaceBytes } from "../../../src/base/runtime/given-memory.ts";
+import { memoryFinding } from "../../../src/cli/doctor/examinations.ts";
+import type { Reservation } from "../../../src/replica/admission/ledger.ts";
+import { THRESHOLDS } from "../../../src/replica/admission/thresholds.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { fatalCodeOf } from "../../support/fatal-code.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { name, open, publish, subscribe, willOf } from "../state-machine/fleet-commands.ts";
 
 const MIB = 2 ** 20;
 const LIMIT = MIB;

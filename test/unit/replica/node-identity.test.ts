@@ -4,7 +4,7 @@ import {
   encodeIdentity,
   type NodeIdentity,
   parseIdentity,
-} from "../../../src/replica/directory/node-identity.js";
+} from "../../../src/replica/directory/node-identity.ts";
 
 const IDENTITY: NodeIdentity = {
   version: 2,

@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import type { ErrorCode } from "../../../src/base/errors.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { type LiveNode, NodeLiveness } from "../../../src/replica/maintenance/node-liveness.js";
-import type { Done } from "../../../src/replica/submitting/batch.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import type { ErrorCode } from "../../../src/base/errors.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { type LiveNode, NodeLiveness } from "../../../src/replica/maintenance/node-liveness.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 describe("the tracking of live nodes and due timers", () => {
   let clock: ManualClock;

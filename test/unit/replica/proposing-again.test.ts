@@ -1,11 +1,11 @@
 /** Tests that each proposal is applied exactly once, even if it is lost in transit, in a leader change or in a snapshot install. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { admissionOf } from "../../support/admission.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 const FIRST_PROBE = 2 ** 52 + 1;
 

@@ -1,13 +1,13 @@
 /** Tests the limit on messages that a log replay keeps in memory before the store has written them. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Replica } from "../../../src/replica/applying/replica.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { MemoryStateStore } from "../../support/memory-state-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { everyOf } from "../state-machine/delay-script.js";
+import { Replica } from "../../../src/replica/applying/replica.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { MemoryStateStore } from "../../support/memory-state-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { everyOf } from "../state-machine/delay-script.ts";
 
 it("a log replay pauses for the message store to catch up when a schedule has published many empty messages", async () => {
   const segmentBytes = 16 * 2 ** 20;

@@ -1,14 +1,14 @@
 /** Tests that the replica saves no part of an entry that fails halfway, so that the next start can apply the whole entry. */
 import { beforeEach, expect, it } from "vitest";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { Replica } from "../../../src/replica/applying/replica.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { MemoryStateStore } from "../../support/memory-state-store.js";
-import { MemoryMessageStore } from "../../support/memory-store.js";
-import { documentOf, patchOf } from "../../support/patches.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { open } from "../state-machine/session-script.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { Replica } from "../../../src/replica/applying/replica.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { MemoryStateStore } from "../../support/memory-state-store.ts";
+import { MemoryMessageStore } from "../../support/memory-store.ts";
+import { documentOf, patchOf } from "../../support/patches.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { open } from "../state-machine/session-script.ts";
 
 /** The contents of the simulated disk. */
 const image = () => ({

@@ -4,10 +4,10 @@
  * clock.
  */
 import { expect, it } from "vitest";
-import { EmptyTopicRemover } from "../../../src/replica/maintenance/empty-topic-remover.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "../state-machine/driver.js";
+import { EmptyTopicRemover } from "../../../src/replica/maintenance/empty-topic-remover.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
 
 const HOUR_S = 3_600;
 const RETENTION_S = HOUR_S / 2;

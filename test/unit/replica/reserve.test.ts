@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Reserve } from "../../../src/replica/disk/reserve.js";
+import { Reserve } from "../../../src/replica/disk/reserve.ts";
 
 async function filled(): Promise<{ reserve: Reserve; path: string }> {
   const root = mkdtempSync(join(tmpdir(), "jangada-reserve-"));

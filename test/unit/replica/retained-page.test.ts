@@ -1,12 +1,12 @@
 /** Tests that a page of retained messages shows one consistent state, although other work runs while it is collected. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { MessageReader, type MessageReaderOptions } from "../../../src/replica/reading/message-reader.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import type { Driver } from "../state-machine/driver.js";
+import { MessageReader, type MessageReaderOptions } from "../../../src/replica/reading/message-reader.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import type { Driver } from "../state-machine/driver.ts";
 
 const retain = (topic: string, text: string, expiresAtMs = 0): Command =>
   publishOf(topic, text, {}, { retain: true, expiresAtMs });

@@ -1,21 +1,21 @@
 /** Tests retention rules on a member, with the real state machine and message store on an in-memory disk. */
 import { createHash } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { ReplicaMaintenance } from "../../../src/services/retention/maintenance.js";
-import { ruleProblems } from "../../../src/services/retention/problems.js";
-import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { fixedTerms, sizeServices } from "../../support/retention-services.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { EMPTY_MARK, readAll } from "../contracts/message-store.stream.js";
-import { appended, Driver } from "../state-machine/driver.js";
-import { FOREVER, removeRule, setRule } from "../state-machine/retention-script.js";
-import { open, progress, subscribe } from "../state-machine/session-script.js";
-import { opened } from "../store/store-on-disk.js";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { ReplicaMaintenance } from "../../../src/services/retention/maintenance.ts";
+import { ruleProblems } from "../../../src/services/retention/problems.ts";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command, RetentionChange } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { fixedTerms, sizeServices } from "../../support/retention-services.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { EMPTY_MARK, readAll } from "../contracts/message-store.stream.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
+import { FOREVER, removeRule, setRule } from "../state-machine/retention-script.ts";
+import { open, progress, subscribe } from "../state-machine/session-script.ts";
+import { opened } from "../store/store-on-disk.ts";
 
 const HOUR_MS = 3_600_000;
 const NODE = { ageMs: 24 * HOUR_MS, bytes: 100_000 };

@@ -1,8 +1,8 @@
 /** Tests the pace of the background file check. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { Scrubber } from "../../../src/services/repair/scrubber.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { Scrubber } from "../../../src/services/repair/scrubber.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 it("the background file check starts after its delay, keeps to its read rate, and rests between runs", async () => {
   const clock = new ManualClock();

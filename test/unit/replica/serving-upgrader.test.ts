@@ -1,7 +1,7 @@
 /** Tests when a cluster below the oldest serving version is upgraded. */
 import { expect, it, vi } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { ServingUpgrader } from "../../../src/replica/maintenance/serving-upgrader.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { ServingUpgrader } from "../../../src/replica/maintenance/serving-upgrader.ts";
 
 type Limit = number | null;
 const VOTERS = ["1", "2", "3"];

@@ -1,9 +1,9 @@
 /** Tests the session events that a node derives from applied log entries, or from the changes that a snapshot brings. */
 import { describe, expect, it } from "vitest";
-import { SessionEvents } from "../../../src/replica/client-events.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { ShareScript } from "../state-machine/share-script.js";
+import { SessionEvents } from "../../../src/replica/client-events.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { ShareScript } from "../state-machine/share-script.ts";
 
 /** The changes that a snapshot contains. */
 type Skipped = (it: ShareScript) => unknown;

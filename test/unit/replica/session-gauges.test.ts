@@ -1,10 +1,10 @@
 /** Tests the metrics of sessions and shared subscriptions in GET /metrics. */
 
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { FEATURES } from "../../../src/state-machine/features.js";
-import { open, willOf } from "../state-machine/session-script.js";
-import { ShareScript } from "../state-machine/share-script.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
+import { FEATURES } from "../../../src/state-machine/features.ts";
+import { open, willOf } from "../state-machine/session-script.ts";
+import { ShareScript } from "../state-machine/share-script.ts";
 
 it("the metrics report current sessions and shared messages, and count wills and dropped messages", async () => {
   const script = new ShareScript({ sharedOutstandingMax: 1, sharedBacklogMax: 1 });

@@ -1,18 +1,18 @@
 /** Tests which messages retention must keep because a session or a shared subscription still needs them. */
 
 import { describe, expect, it } from "vitest";
-import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
-import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
+import { Scheduler, systemScheduler } from "../../../common/scheduler.ts";
+import { NeededMessages } from "../../../src/services/retention/needed-messages.ts";
 import {
   NEWEST_CLUSTER_VERSION,
   OLDEST_SERVING_VERSION,
-} from "../../../src/state-machine/cluster-version.js";
-import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
-import { change, deny, grant, loginOf, user } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { Driver } from "../state-machine/driver.js";
-import { close, open, optionsOf, progress, subscribe, unsubscribe } from "../state-machine/session-script.js";
+} from "../../../src/state-machine/cluster-version.ts";
+import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.ts";
+import { change, deny, grant, loginOf, user } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { close, open, optionsOf, progress, subscribe, unsubscribe } from "../state-machine/session-script.ts";
 
 type Subscriptions = readonly (Partial<SubscriptionOptions> & { filter: string })[];
 

@@ -1,9 +1,9 @@
 /** Tests the default size limits against a model of a member whose messages are only byte counts. */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../../load/lib/support.js";
-import { AUTOMATIC, diskBounds } from "../../../src/base/limits/limits.js";
-import { SizeLimit } from "../../../src/services/retention/size-limit.js";
-import { sample } from "../../support/effort.js";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { AUTOMATIC, diskBounds } from "../../../src/base/limits/limits.ts";
+import { SizeLimit } from "../../../src/services/retention/size-limit.ts";
+import { sample } from "../../support/effort.ts";
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;

@@ -3,12 +3,12 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
-import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
-import { Replica } from "../../../src/replica/applying/replica.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { MemoryStateStore } from "../../support/memory-state-store.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.ts";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.ts";
+import { Replica } from "../../../src/replica/applying/replica.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { MemoryStateStore } from "../../support/memory-state-store.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
 
 /** Opens a replica whose messages fill several files. */
 async function openMember() {

@@ -1,20 +1,20 @@
 /** Tests that the submitter collects commands while a batch is in flight, returns results in order, and rejects commands under overload. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { Scheduler } from "../../../common/scheduler.js";
-import type { ErrorCode } from "../../../src/base/errors.js";
-import type { Clock } from "../../../src/base/runtime/clock.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Resources } from "../../../src/replica/admission/check.js";
-import { Reservation } from "../../../src/replica/admission/ledger.js";
-import { checkQueue } from "../../../src/replica/admission/process-checks.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import type { SubmitterOptions } from "../../../src/replica/submitting/submitter-options.js";
-import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { Needs } from "../../../src/state-machine/needs.js";
-import { admissionOf, type TestAdmission } from "../../support/admission.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { Scheduler } from "../../../common/scheduler.ts";
+import type { ErrorCode } from "../../../src/base/errors.ts";
+import type { Clock } from "../../../src/base/runtime/clock.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Resources } from "../../../src/replica/admission/check.ts";
+import { Reservation } from "../../../src/replica/admission/ledger.ts";
+import { checkQueue } from "../../../src/replica/admission/process-checks.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import type { SubmitterOptions } from "../../../src/replica/submitting/submitter-options.ts";
+import type { Command, PublishCommand } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { Needs } from "../../../src/state-machine/needs.ts";
+import { admissionOf, type TestAdmission } from "../../support/admission.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 /** A clock whose tasks run only when the test calls `run`. */
 class ScriptedClock implements Clock {

@@ -1,15 +1,15 @@
 import { expect, it, vi } from "vitest";
-import { EntryKind } from "../../../cluster/base/types.js";
-import type { Durability } from "../../../cluster/log/segment-file.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { SyncPolicy, type SyncPolicyOptions } from "../../../src/replica/durability/sync-policy.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { delayOf } from "../state-machine/delay-script.js";
-import { Driver } from "../state-machine/driver.js";
+import { EntryKind } from "../../../cluster/base/types.ts";
+import type { Durability } from "../../../cluster/log/segment-file.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { SyncPolicy, type SyncPolicyOptions } from "../../../src/replica/durability/sync-policy.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { delayOf } from "../state-machine/delay-script.ts";
+import { Driver } from "../state-machine/driver.ts";
 
 const reading = (topic = "room", body = "{}"): Command =>
   publishOf(topic, body, { sessionNumber: 1 }, { qos: 0 });

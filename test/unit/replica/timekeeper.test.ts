@@ -1,10 +1,10 @@
 /** Tests how members poll the voters' clocks, and how the leader advances log time while no commands arrive. */
 import { beforeEach, expect, it } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { LogClock } from "../../../src/commands/log-clock.js";
-import { Timekeeper } from "../../../src/replica/maintenance/timekeeper.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { LogClock } from "../../../src/commands/log-clock.ts";
+import { Timekeeper } from "../../../src/replica/maintenance/timekeeper.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const START_MS = 1_780_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -1,13 +1,13 @@
 /** Tests that the limit on topics also counts the topics that uncommitted commands will create. */
 import { expect, it } from "vitest";
-import { clientTopicOf } from "../../../src/base/topic-names/topic-name.js";
-import type { Reservation } from "../../../src/replica/admission/ledger.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { admissionOf } from "../../support/admission.js";
-import { Driver } from "../state-machine/driver.js";
-import { publish } from "../state-machine/fleet-commands.js";
-import { open } from "../state-machine/session-script.js";
-import { loginOf, withUsers } from "../state-machine/user-script.js";
+import { clientTopicOf } from "../../../src/base/topic-names/topic-name.ts";
+import type { Reservation } from "../../../src/replica/admission/ledger.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { Driver } from "../state-machine/driver.ts";
+import { publish } from "../state-machine/fleet-commands.ts";
+import { open } from "../state-machine/session-script.ts";
+import { loginOf, withUsers } from "../state-machine/user-script.ts";
 
 function limitedTo(topicsMax: number) {
   const driver = new Driver();

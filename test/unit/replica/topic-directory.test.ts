@@ -1,9 +1,9 @@
 /** Tests which topics are reported as deleted when a snapshot is installed. */
 import { expect, it } from "vitest";
-import { topicsBefore } from "../../../src/replica/topic-directory.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "../state-machine/driver.js";
+import { topicsBefore } from "../../../src/replica/topic-directory.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "../state-machine/driver.ts";
 
 it("when a snapshot is installed, a topic that was removed for being empty is not reported as deleted", () => {
   const driver = new Driver();

@@ -1,8 +1,8 @@
 /** Tests the rules of the write scheduler that the overload model does not reach. */
 import { expect, it } from "vitest";
-import { QueueLimit } from "../../../src/replica/scheduling/queue-limit.js";
-import { Sender, WriteScheduler } from "../../../src/replica/scheduling/write-scheduler.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { QueueLimit } from "../../../src/replica/scheduling/queue-limit.ts";
+import { Sender, WriteScheduler } from "../../../src/replica/scheduling/write-scheduler.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,13 +1,13 @@
 /** Tests that each message is scanned only once, however many requests are waiting for a reply. */
 import { expect, it } from "vitest";
-import { fieldValueAt } from "../../../src/base/fields/scanner.js";
-import { parseFieldPath } from "../../../src/base/fields/syntax.js";
-import { TopicReplies } from "../../../src/services/requests/topic-reply.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { DeliveryBatch, type SubscriberSink, type Subscription } from "../../../src/topics/subscriber.js";
-import { countedPayload } from "../../support/counted-payload.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "../state-machine/driver.js";
+import { fieldValueAt } from "../../../src/base/fields/scanner.ts";
+import { parseFieldPath } from "../../../src/base/fields/syntax.ts";
+import { TopicReplies } from "../../../src/services/requests/topic-reply.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { DeliveryBatch, type SubscriberSink, type Subscription } from "../../../src/topics/subscriber.ts";
+import { countedPayload } from "../../support/counted-payload.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
 
 const SEVEN = fieldValueAt(Buffer.from("[7]"), ["0"])!;
 const NUMBERS = Array.from({ length: 300 }, (_, n) => n);

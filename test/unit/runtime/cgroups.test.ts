@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { memoryLimit } from "../../../src/base/runtime/cgroups.js";
+import { memoryLimit } from "../../../src/base/runtime/cgroups.ts";
 
 const NO_LIMIT = "9223372036854771712\n";
 

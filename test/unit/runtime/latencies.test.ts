@@ -1,6 +1,6 @@
 import { Histogram, Registry } from "prom-client";
 import { expect, test } from "vitest";
-import { LATENCY_BUCKETS, Latencies } from "../../../src/base/runtime/latencies.js";
+import { LATENCY_BUCKETS, Latencies } from "../../../src/base/runtime/latencies.ts";
 
 test.each([[[]], [[0, 0.0002, 0.00021, 0.3, 10, 11]]])(
   "our histogram gives the same output as prom-client's for the values %j",

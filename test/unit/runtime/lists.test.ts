@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { append, dropFirst, EMPTY } from "../../../common/lists.js";
+import { append, dropFirst, EMPTY } from "../../../common/lists.ts";
 
 it("a compact list behaves like an array, and all empty lists share one constant", () => {
   const steps = fc.array(fc.oneof(fc.constant("append"), fc.constant("append"), fc.nat(3)), {

@@ -1,7 +1,7 @@
 /** Tests that log lines wait for their reader in order, within a bounded buffer, and how long an exit waits for them. */
 import { expect, it } from "vitest";
-import { BUFFER_BYTES_MAX, LogOutput } from "../../../src/base/runtime/log-output.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { BUFFER_BYTES_MAX, LogOutput } from "../../../src/base/runtime/log-output.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const lineOf = (nth: number): string => `${String(nth).padStart(1_023)}\n`;
 const LINES_MAX = BUFFER_BYTES_MAX / 1_024;

@@ -1,8 +1,8 @@
 /** Tests that a client's text in a log line cannot inject terminal escapes, forge a line, or reverse the text direction. */
 import { prettyFactory } from "pino-pretty";
 import { expect, it } from "vitest";
-import { createLogger, keepingEscapes } from "../../../src/base/runtime/logger.js";
-import { as, closedHost } from "../../integration/http/access/closed-host.js";
+import { createLogger, keepingEscapes } from "../../../src/base/runtime/logger.ts";
+import { as, closedHost } from "../../integration/http/access/closed-host.ts";
 
 const TEXT = "a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é\\u";
 const ESCAPED = String.raw`a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é`;

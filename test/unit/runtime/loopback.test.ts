@@ -1,6 +1,6 @@
 /** Tests listening on both the IPv4 and the IPv6 loopback address, also on a machine that has only one of them. */
 import { expect, it } from "vitest";
-import { type Listening, listenOnSecondLoopback } from "../../../src/base/runtime/loopback.js";
+import { type Listening, listenOnSecondLoopback } from "../../../src/base/runtime/loopback.ts";
 
 /** A fake server whose `listen` fails with this system error code, or succeeds if the code is "". */
 function server(code: string): Listening & { readonly asked: unknown[] } {

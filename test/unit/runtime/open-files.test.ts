@@ -1,6 +1,6 @@
 /** Tests how many sockets a process may open, after it has reserved file descriptors for its own files. */
 import { describe, expect, it } from "vitest";
-import { cachedSegmentsWithin, openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
+import { cachedSegmentsWithin, openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.ts";
 
 const LIMITS = `Limit                     Soft Limit           Hard Limit           Units
 Max cpu time              unlimited            unlimited            seconds

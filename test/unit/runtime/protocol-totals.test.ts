@@ -1,6 +1,6 @@
 /** Tests that the per-protocol totals in `$SYS` match the counters in GET /metrics. */
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
 
 it("each protocol has its own totals, which match the exposed metrics", async () => {
   const metrics = createMetrics();

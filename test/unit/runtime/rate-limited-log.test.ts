@@ -1,8 +1,8 @@
 /** Tests that a repeated warning is logged once a minute, with a count of the suppressed ones. */
 import { beforeEach, expect, it } from "vitest";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 let clock: ManualClock;
 let lines: (readonly [object, string])[];

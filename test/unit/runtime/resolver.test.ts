@@ -1,8 +1,8 @@
 /** Tests that hanging DNS lookups occupy only one thread, and delay as few other lookups as possible. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { oneAtATime } from "../../../src/base/runtime/resolver.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { oneAtATime } from "../../../src/base/runtime/resolver.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function stage() {
   const clock = new ManualClock();

@@ -2,9 +2,9 @@
 
 import { setImmediate as settled } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { FairQueue } from "../../../common/fair-queue.js";
-import type { WorkOwner } from "../../../common/scheduler.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { FairQueue } from "../../../common/fair-queue.ts";
+import type { WorkOwner } from "../../../common/scheduler.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 function create() {
   const clock = new ManualClock();

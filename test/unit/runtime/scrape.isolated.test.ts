@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.ts";
 
 it("a scrape yields to the event loop between slow gauges, and still includes them all", async () => {
   const metrics = createMetrics();

@@ -1,9 +1,9 @@
 /** Tests how a process stays within its memory limit, by choosing startup options and by collecting garbage near the limit. */
 import { expect, it } from "vitest";
-import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
-import { collectWhenIdle, guardMemory } from "../../../src/base/runtime/memory-guard.js";
-import { tuneStartupOptions } from "../../../src/base/runtime/startup-options.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.ts";
+import { collectWhenIdle, guardMemory } from "../../../src/base/runtime/memory-guard.ts";
+import { tuneStartupOptions } from "../../../src/base/runtime/startup-options.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const MIB = 2 ** 20;
 const BARE = { execArgv: [], env: {} };

@@ -1,7 +1,7 @@
 /** Compares a sorted set with a plain sort, and counts its comparisons. */
 import { expect, it } from "vitest";
-import { SortedSet } from "../../../common/sorted-set.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { SortedSet } from "../../../common/sorted-set.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 const ascending = (one: number, other: number) => one - other;
 

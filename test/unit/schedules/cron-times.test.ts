@@ -1,10 +1,10 @@
 /** Tests how a leader gets a schedule's times from other members when it does not know the time zone itself. */
 import { expect, it } from "vitest";
-import type { CallHandler } from "../../../cluster/calls.js";
-import { nextOccurrence } from "../../../src/services/schedules/cron.js";
-import { CronTimes, type CronTimesOptions } from "../../../src/services/schedules/cron-times.js";
-import { type Line, loggerInto } from "../../integration/tls/support.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import type { CallHandler } from "../../../cluster/calls.ts";
+import { nextOccurrence } from "../../../src/services/schedules/cron.ts";
+import { CronTimes, type CronTimesOptions } from "../../../src/services/schedules/cron-times.ts";
+import { type Line, loggerInto } from "../../integration/tls/support.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 it("a leader that lacks a schedule's time zone warns, until another member that knows the zone supplies the times", async () => {
   const lines: Line[] = [];

@@ -1,7 +1,7 @@
 /** Tests the occurrences of cron expressions, compared with the local wall-clock time sampled every quarter of an hour. */
 import { expect, it } from "vitest";
-import { nextOccurrence, warningOfCron } from "../../../src/services/schedules/cron.js";
-import { sample } from "../../support/effort.js";
+import { nextOccurrence, warningOfCron } from "../../../src/services/schedules/cron.ts";
+import { sample } from "../../support/effort.ts";
 
 const QUARTER_MS = 900_000;
 const DAY_MS = 86_400_000;

@@ -1,21 +1,21 @@
 /** Tests how the leader publishes due schedules, with a real state machine and a manual clock. */
 import { describe, expect, it } from "vitest";
-import { NO_LIMITS } from "../../../src/base/access/model.js";
-import { nextOccurrence } from "../../../src/services/schedules/cron.js";
-import { CronTimes } from "../../../src/services/schedules/cron-times.js";
-import { nextRunMs } from "../../../src/services/schedules/next-run.js";
-import { ScheduleKeeper } from "../../../src/services/schedules/schedule-keeper.js";
-import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
-import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
-import { DONE } from "../../../src/state-machine/effects.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import { loggerInto } from "../../integration/tls/support.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { change, grant, loginOf, revoke, user } from "../access/changes.js";
-import { cronOf, delayOf, everyOf } from "../state-machine/delay-script.js";
-import { appended, Driver, START_MS } from "../state-machine/driver.js";
-import { removeRule, setRule } from "../state-machine/retention-script.js";
+import { NO_LIMITS } from "../../../src/base/access/model.ts";
+import { nextOccurrence } from "../../../src/services/schedules/cron.ts";
+import { CronTimes } from "../../../src/services/schedules/cron-times.ts";
+import { nextRunMs } from "../../../src/services/schedules/next-run.ts";
+import { ScheduleKeeper } from "../../../src/services/schedules/schedule-keeper.ts";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.ts";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.ts";
+import { DONE } from "../../../src/state-machine/effects.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
+import { loggerInto } from "../../integration/tls/support.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { change, grant, loginOf, revoke, user } from "../access/changes.ts";
+import { cronOf, delayOf, everyOf } from "../state-machine/delay-script.ts";
+import { appended, Driver, START_MS } from "../state-machine/driver.ts";
+import { removeRule, setRule } from "../state-machine/retention-script.ts";
 
 function leading(...first: Command[]) {
   const clock = new ManualClock(START_MS);

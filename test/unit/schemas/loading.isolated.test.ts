@@ -1,10 +1,10 @@
 /** Tests that the validator's script runs only once a payload has to be checked. */
 import { compileFunction } from "node:vm";
 import { expect, it, vi } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
-import { postMessage, sendJson } from "../../support/http-calls.js";
-import { connectMqttJs } from "../../support/mqtt-js.js";
-import { startTestNode } from "../../support/test-node.js";
+import { autoClose } from "../../support/cleanup.ts";
+import { postMessage, sendJson } from "../../support/http-calls.ts";
+import { connectMqttJs } from "../../support/mqtt-js.ts";
+import { startTestNode } from "../../support/test-node.ts";
 
 vi.mock("node:vm", async (original) => {
   const real = await original<typeof import("node:vm")>();

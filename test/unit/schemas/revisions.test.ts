@@ -3,23 +3,23 @@
  * duplicates their proposals, and each node applies it at its own pace, while the schemas change.
  */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../../load/lib/support.js";
-import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { batchNameOf, withLeaderTime } from "../../../src/commands/patch-header.js";
-import { Reservation, type WhenInvalid } from "../../../src/replica/admission/ledger.js";
-import { withActor } from "../../../src/replica/local-broker.js";
-import { Submitter } from "../../../src/replica/submitting/submitter.js";
-import { CommandSchemaCheck } from "../../../src/services/schemas/schema-check.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { admissionOf } from "../../support/admission.js";
-import { sample } from "../../support/effort.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { appended } from "../state-machine/driver.js";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { batchNameOf, withLeaderTime } from "../../../src/commands/patch-header.ts";
+import { Reservation, type WhenInvalid } from "../../../src/replica/admission/ledger.ts";
+import { withActor } from "../../../src/replica/local-broker.ts";
+import { Submitter } from "../../../src/replica/submitting/submitter.ts";
+import { CommandSchemaCheck } from "../../../src/services/schemas/schema-check.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { admissionOf } from "../../support/admission.ts";
+import { sample } from "../../support/effort.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { appended } from "../state-machine/driver.ts";
 
 const TIMEOUT_MS = 10_000;
 const LIMITS = { proposalBytesTarget: 120, proposalsInFlightMax: 4, queueWorkMax: 1e9 };

@@ -1,13 +1,13 @@
 /** Tests the validator's reasons, its drafts, and the limits that keep a schema or a payload from stalling a node. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.ts";
 import {
   commandAllowance,
   compileNew,
   faultOfMessage,
   newCompiler,
   Validators,
-} from "../../../src/services/schemas/validators.js";
+} from "../../../src/services/schemas/validators.ts";
 
 const compiler = newCompiler();
 const compiled = (schema: unknown) => compileNew(compiler, { filter: "t", text: JSON.stringify(schema) });

@@ -11,15 +11,15 @@
  * 7. A restart changes nothing.
  */
 import { expect, it } from "vitest";
-import type { NodeBroker } from "../../../src/replica/broker.js";
-import { cutoffOf } from "../../../src/services/security/revoke-tokens.js";
-import { TokenObserver } from "../../../src/services/security/token-observer.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { Chance } from "../../sim/world/chance.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { change } from "../access/changes.js";
-import { Driver } from "../state-machine/driver.js";
+import type { NodeBroker } from "../../../src/replica/broker.ts";
+import { cutoffOf } from "../../../src/services/security/revoke-tokens.ts";
+import { TokenObserver } from "../../../src/services/security/token-observer.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { change } from "../access/changes.ts";
+import { Driver } from "../state-machine/driver.ts";
 
 const MINUTE_MS = 60_000;
 const issuerOf = (name: string) => change({ op: "set-issuer", name, settings: "{}" });

@@ -2,18 +2,18 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { placeholderWarnings } from "../../../src/base/access/filters.js";
-import { authenticationLimits } from "../../../src/base/limits/limits.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { loginServiceProblems } from "../../../src/services/overview/health/problems.js";
-import type { LoginQuestion } from "../../../src/services/security/login-question.js";
+import { placeholderWarnings } from "../../../src/base/access/filters.ts";
+import { authenticationLimits } from "../../../src/base/limits/limits.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { loginServiceProblems } from "../../../src/services/overview/health/problems.ts";
+import type { LoginQuestion } from "../../../src/services/security/login-question.ts";
 import {
   LoginService,
   type LoginServiceOptions,
-} from "../../../src/services/security/service/login-service.js";
-import { ServiceAuthenticator } from "../../../src/services/security/service/service-authenticator.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { ManualClock } from "../../support/manual-clock.js";
+} from "../../../src/services/security/service/login-service.ts";
+import { ServiceAuthenticator } from "../../../src/services/security/service/service-authenticator.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const QUESTION: LoginQuestion = {
   protocol: "mqtt",

@@ -3,11 +3,11 @@ import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { systemAddresses } from "../../../src/protocols/dial/addresses.js";
-import { Jwks } from "../../../src/services/security/jwks.js";
-import { LoginUrl } from "../../../src/services/security/service/login-url.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { RSA, startProvider } from "./provider.js";
+import { systemAddresses } from "../../../src/protocols/dial/addresses.ts";
+import { Jwks } from "../../../src/services/security/jwks.ts";
+import { LoginUrl } from "../../../src/services/security/service/login-url.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { RSA, startProvider } from "./provider.ts";
 
 it("DNS lookups for a login service or token issuer go ahead of the queued lookups for webhooks", async () => {
   const begun: string[] = [];

@@ -1,10 +1,10 @@
 /** Tests the translation of mosquitto's deny lines into deny rules, with a model of mosquitto's ACL check. */
 import { expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
-import type { DenyTarget } from "../../../src/services/security/mosquitto-acl-deny.js";
-import { importOfMosquitto } from "../../../src/services/security/mosquitto-files.js";
-import { sample } from "../../support/effort.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { AccessRules } from "../../../src/base/access/rules.ts";
+import type { DenyTarget } from "../../../src/services/security/mosquitto-acl-deny.ts";
+import { importOfMosquitto } from "../../../src/services/security/mosquitto-files.ts";
+import { sample } from "../../support/effort.ts";
 import {
   type AclClient,
   type AclFile,
@@ -13,7 +13,7 @@ import {
   isLossReported,
   TOPICS,
   VERSION_TOPIC,
-} from "../../support/mosquitto-acl.js";
+} from "../../support/mosquitto-acl.ts";
 
 function imported(
   acl: string,

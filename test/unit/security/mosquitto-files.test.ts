@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { importOfMosquitto, type MosquittoFiles } from "../../../src/services/security/mosquitto-files.js";
-import { HASHES, user } from "./support.js";
+import { importOfMosquitto, type MosquittoFiles } from "../../../src/services/security/mosquitto-files.ts";
+import { HASHES, user } from "./support.ts";
 
 const HASH = HASHES["2.0"];
 const passwords = `a:${HASH}\n`;

@@ -1,9 +1,9 @@
 /** Tests the format of grants, which a token's claim and a login service's response share. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { OwnGrants } from "../../../src/base/access/model.js";
-import { parseServiceIdentity } from "../../../src/services/security/service/response.js";
-import { bearerOf } from "../../../src/services/security/token-claims.js";
+import type { OwnGrants } from "../../../src/base/access/model.ts";
+import { parseServiceIdentity } from "../../../src/services/security/service/response.ts";
+import { bearerOf } from "../../../src/services/security/token-claims.ts";
 
 const SETTINGS = { audience: "broker", algorithms: ["RS256" as const], grantsClaim: "grants" };
 const SOURCES: [string, (grants: unknown) => OwnGrants | undefined][] = [

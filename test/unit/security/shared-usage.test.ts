@@ -1,11 +1,11 @@
 /** Tests per-user limits that are shared between a node's worker processes, on a manual clock. */
 import { describe, expect, it } from "vitest";
-import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.js";
-import { limits as ceilings } from "../../../src/base/limits/limits.js";
-import { UsageLedger } from "../../../src/services/security/shared/usage-ledger.js";
-import { UsageReporter } from "../../../src/services/security/shared/usage-reporter.js";
-import { ACCOUNTS_CACHED, UsageTracker } from "../../../src/services/security/usage.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.ts";
+import { limits as ceilings } from "../../../src/base/limits/limits.ts";
+import { UsageLedger } from "../../../src/services/security/shared/usage-ledger.ts";
+import { UsageReporter } from "../../../src/services/security/shared/usage-reporter.ts";
+import { ACCOUNTS_CACHED, UsageTracker } from "../../../src/services/security/usage.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 const ONE = { connections: 1, subscriptions: 0 };
 

@@ -1,12 +1,12 @@
 /** An authenticator with access rules and a clock that the test controls. */
 import { onTestFinished } from "vitest";
-import type { AccessChange, Identity } from "../../../src/base/access/model.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
-import { JangadaError } from "../../../src/base/errors.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { createAuthenticator } from "../../../src/services/security/authenticator.js";
-import { newLocalSecret } from "../../../src/services/security/local-secret.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import type { AccessChange, Identity } from "../../../src/base/access/model.ts";
+import { AccessRules } from "../../../src/base/access/rules.ts";
+import { JangadaError } from "../../../src/base/errors.ts";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { createAuthenticator } from "../../../src/services/security/authenticator.ts";
+import { newLocalSecret } from "../../../src/services/security/local-secret.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 export const PASSWORD = "pässword 1";
 /** The hashes of `PASSWORD` that mosquitto_passwd 1.6.15, 2.0.11 and 2.1.2 wrote. */

@@ -1,8 +1,8 @@
 /** Tests claims from common identity providers, parsed with the settings that docs/reference/identity-providers.md gives for each. */
 import { expect, it } from "vitest";
-import { readText } from "../../tidy/source.js";
-import { RSA } from "./provider.js";
-import { outcome, Stage } from "./support.js";
+import { readText } from "../../tidy/source.ts";
+import { RSA } from "./provider.ts";
+import { outcome, Stage } from "./support.ts";
 
 function stageOf(more: object): Stage {
   const settings = JSON.stringify({ audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], ...more });

@@ -6,11 +6,11 @@ import type { AddressInfo } from "node:net";
 import { rootCertificates } from "node:tls";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { authenticationLimits } from "../../../src/base/limits/limits.js";
-import { checkIssuer, keysOfFile, withoutSecrets } from "../../../src/services/security/issuers.js";
-import { ALGORITHMS } from "../../../src/services/security/token-keys.js";
-import { HASHES, outcome, Stage, user } from "./support.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { authenticationLimits } from "../../../src/base/limits/limits.ts";
+import { checkIssuer, keysOfFile, withoutSecrets } from "../../../src/services/security/issuers.ts";
+import { ALGORITHMS } from "../../../src/services/security/token-keys.ts";
+import { HASHES, outcome, Stage, user } from "./support.ts";
 
 const NOW = 1_700_000_000;
 const SECRET = "0123456789abcdef".repeat(4);

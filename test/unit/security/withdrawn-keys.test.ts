@@ -1,10 +1,10 @@
 import http from "node:http";
 import { expect, it, vi } from "vitest";
-import type { Identity } from "../../../src/base/access/model.js";
-import { authenticationLimits } from "../../../src/base/limits/limits.js";
-import { eventually } from "../../support/eventually.js";
-import { EC, type Provider, RSA, startProvider } from "./provider.js";
-import { outcome, Stage } from "./support.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import { authenticationLimits } from "../../../src/base/limits/limits.ts";
+import { eventually } from "../../support/eventually.ts";
+import { EC, type Provider, RSA, startProvider } from "./provider.ts";
+import { outcome, Stage } from "./support.ts";
 
 const { jwksFreshMs, jwksPauseMs, issuerKeysMax } = authenticationLimits;
 const token = await RSA.sign();

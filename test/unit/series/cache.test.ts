@@ -1,11 +1,11 @@
 /** Tests how much a repeated time series reads, on a member and on an edge. line.test.ts checks the results on random data. */
 import { expect, it } from "vitest";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { SeriesCache } from "../../../src/store/series/cache.js";
-import { KINDS } from "../../../src/store/series/points.js";
-import { seriesHandlers } from "../../../src/store/summaries/remote.js";
-import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.js";
-import { DAY_MS, edgeOf, HOUR_MS, House, MINUTE_MS, type Question, timeProperty } from "./house.js";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import { SeriesCache } from "../../../src/store/series/cache.ts";
+import { KINDS } from "../../../src/store/series/points.ts";
+import { seriesHandlers } from "../../../src/store/summaries/remote.ts";
+import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.ts";
+import { DAY_MS, edgeOf, HOUR_MS, House, MINUTE_MS, type Question, timeProperty } from "./house.ts";
 
 const START_MS = Date.parse("2025-03-20");
 const COUNT = 600;

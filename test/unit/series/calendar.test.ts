@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { zoneNamed } from "../../../src/config/zone.js";
-import { Grid, monthsStep } from "../../../src/store/series/grid.js";
-import { LocalTime } from "../../../src/store/series/local-time.js";
+import { zoneNamed } from "../../../src/config/zone.ts";
+import { Grid, monthsStep } from "../../../src/store/series/grid.ts";
+import { LocalTime } from "../../../src/store/series/local-time.ts";
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const localIn = (zone: string) => new LocalTime(zoneNamed(zone));

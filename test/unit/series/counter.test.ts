@@ -1,11 +1,11 @@
 /** Tests totals computed from meter readings. Each total must be correct, or come with a warning that the readings jumped. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { CONTEXT_CHANGES, Counter, type CounterPlan, EVENTS_MAX } from "../../../src/store/series/counter.js";
-import { changesOf } from "../../../src/store/series/counter-changes.js";
-import { type CounterOptions, METERS } from "../../../src/store/series/counter-rules.js";
-import { sample } from "../../support/effort.js";
-import { countByHand } from "./counter-model.js";
+import { CONTEXT_CHANGES, Counter, type CounterPlan, EVENTS_MAX } from "../../../src/store/series/counter.ts";
+import { changesOf } from "../../../src/store/series/counter-changes.ts";
+import { type CounterOptions, METERS } from "../../../src/store/series/counter-rules.ts";
+import { sample } from "../../support/effort.ts";
+import { countByHand } from "./counter-model.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;

@@ -1,11 +1,11 @@
 /** Tests that the fast decoders for fields and timestamps give the same results as the general decoders. */
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
-import { fromUnixTime, parseDeviceTime } from "../../../common/device-time.js";
-import { FieldValue, meets } from "../../../src/base/fields/field-value.js";
-import { FieldScanner } from "../../../src/base/fields/scanner.js";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { stringOf } from "../../../src/base/fields/tokens.js";
+import { fromUnixTime, parseDeviceTime } from "../../../common/device-time.ts";
+import { FieldValue, meets } from "../../../src/base/fields/field-value.ts";
+import { FieldScanner } from "../../../src/base/fields/scanner.ts";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import { stringOf } from "../../../src/base/fields/tokens.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
@@ -13,9 +13,9 @@ import {
   timeProperties,
   timePropertyIn,
   wholeTimePropertyIn,
-} from "../../../src/state-machine/message-properties.js";
-import { LayoutScanner } from "../../../src/store/series/layout-scanner.js";
-import { sample } from "../../support/effort.js";
+} from "../../../src/state-machine/message-properties.ts";
+import { LayoutScanner } from "../../../src/store/series/layout-scanner.ts";
+import { sample } from "../../support/effort.ts";
 
 const text = fc.oneof(
   fc.string({ unit: fc.constantFrom(...'""\\ \nn1é\x7f'), maxLength: 5 }),

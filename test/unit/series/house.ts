@@ -1,23 +1,23 @@
 /** A real message store for time series tests. It can read a series with or without its precomputed summaries. */
-import { systemScheduler } from "../../../common/scheduler.js";
-import { zoneNamed } from "../../../src/config/zone.js";
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import { type CalendarView, dateIn } from "../../../src/state-machine/stream/calendar.js";
-import type { SegmentStore } from "../../../src/store/segment-store.js";
-import type { SeriesCache } from "../../../src/store/series/cache.js";
-import { type LinePlan, readSeries } from "../../../src/store/series/line.js";
-import { LocalTime } from "../../../src/store/series/local-time.js";
-import type { Expiry, LineSource } from "../../../src/store/series/source.js";
-import type { OrderLimits } from "../../../src/store/series/time-order.js";
-import type { SeriesStore, SummaryPolicy } from "../../../src/store/series-store.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import { zoneNamed } from "../../../src/config/zone.ts";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.ts";
+import { type CalendarView, dateIn } from "../../../src/state-machine/stream/calendar.ts";
+import type { SegmentStore } from "../../../src/store/segment-store.ts";
+import type { SeriesCache } from "../../../src/store/series/cache.ts";
+import { type LinePlan, readSeries } from "../../../src/store/series/line.ts";
+import { LocalTime } from "../../../src/store/series/local-time.ts";
+import type { Expiry, LineSource } from "../../../src/store/series/source.ts";
+import type { OrderLimits } from "../../../src/store/series/time-order.ts";
+import type { SeriesStore, SummaryPolicy } from "../../../src/store/series-store.ts";
 import {
   RemoteSeries,
   type RemoteSeriesOptions,
   seriesHandlers,
-} from "../../../src/store/summaries/remote.js";
-import type { SummarySizes } from "../../../src/store/summaries/summaries.js";
-import { query, Stream } from "../contracts/message-store.stream.js";
-import { PackedStore } from "../store/packed-store.js";
+} from "../../../src/store/summaries/remote.ts";
+import type { SummarySizes } from "../../../src/store/summaries/summaries.ts";
+import { query, Stream } from "../contracts/message-store.stream.ts";
+import { PackedStore } from "../store/packed-store.ts";
 
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;

@@ -1,15 +1,15 @@
 /** Tests that every kind of time series equals a naive computation, both with and without the store's precomputed summaries. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { timePropertyIn } from "../../../src/state-machine/message-properties.js";
-import { SeriesCache } from "../../../src/store/series/cache.js";
-import { METERS } from "../../../src/store/series/counter-rules.js";
-import type { AggregatedLine, LinePlan } from "../../../src/store/series/line.js";
-import { KINDS } from "../../../src/store/series/points.js";
-import { sample } from "../../support/effort.js";
-import { FOREVER, policy, readAll } from "../contracts/message-store.stream.js";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { timePropertyIn } from "../../../src/state-machine/message-properties.ts";
+import { SeriesCache } from "../../../src/store/series/cache.ts";
+import { METERS } from "../../../src/store/series/counter-rules.ts";
+import type { AggregatedLine, LinePlan } from "../../../src/store/series/line.ts";
+import { KINDS } from "../../../src/store/series/points.ts";
+import { sample } from "../../support/effort.ts";
+import { FOREVER, policy, readAll } from "../contracts/message-store.stream.ts";
 import {
   DAY_MS,
   edgeOf,
@@ -20,8 +20,8 @@ import {
   MINUTE_MS,
   type Question,
   timeProperty,
-} from "./house.js";
-import { naiveSeries, type Report } from "./model.js";
+} from "./house.ts";
+import { naiveSeries, type Report } from "./model.ts";
 
 /** A day before the clocks change in Berlin, in spring and in autumn, and on Lord Howe Island. */
 const STARTS = ["2025-03-29", "2025-10-25", "2025-04-04T15:00Z"].map(Date.parse);

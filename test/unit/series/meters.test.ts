@@ -1,10 +1,10 @@
 /** Tests that simulated meters of many kinds get their true total, if need be with the option that suits them. */
 import { expect, it } from "vitest";
-import { Counter } from "../../../src/store/series/counter.js";
-import type { CounterOptions } from "../../../src/store/series/counter-rules.js";
-import { counterWarnings } from "../../../src/store/series/notices.js";
-import { localTimeIn } from "./house.js";
-import { METER_NAMES, type MeterName, type SimulatedMeter, simulatedMeter } from "./meters.js";
+import { Counter } from "../../../src/store/series/counter.ts";
+import type { CounterOptions } from "../../../src/store/series/counter-rules.ts";
+import { counterWarnings } from "../../../src/store/series/notices.ts";
+import { localTimeIn } from "./house.ts";
+import { METER_NAMES, type MeterName, type SimulatedMeter, simulatedMeter } from "./meters.ts";
 
 /** The meters whose total is over 1% off without options, each with its options and remaining error in percent. */
 const DOUBTFUL: Partial<Record<MeterName, readonly [CounterOptions, number]>> = {

@@ -1,5 +1,5 @@
 /** Simulates many kinds of meter, each with the true total that a series of its readings should have. */
-import { seededRandom } from "../../../load/lib/support.js";
+import { seededRandom } from "../../../load/lib/support.ts";
 
 const MINUTE_MS = 60_000;
 const DAY_MINUTES = 1_440;

@@ -1,5 +1,5 @@
 /** Computes a time series naively, from a sorted list of all readings. It must not import production code. */
-import { countByHand, type MeterOptions, type Reading } from "./counter-model.js";
+import { countByHand, type MeterOptions, type Reading } from "./counter-model.ts";
 
 interface Query extends MeterOptions {
   readonly kind: "reading" | "counter" | "state";

@@ -1,11 +1,11 @@
 /** Tests when summaries are built, used and removed. line.test.ts checks their results on random data. */
 import { expect, it, vi } from "vitest";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
-import { KINDS } from "../../../src/store/series/points.js";
-import { SUMMARY_SIZES } from "../../../src/store/summaries/summaries.js";
-import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.js";
-import { DAY_MS, House, IMPORTED, localTimeIn, MINUTE_MS, type Question, timeProperty } from "./house.js";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
+import { KINDS } from "../../../src/store/series/points.ts";
+import { SUMMARY_SIZES } from "../../../src/store/summaries/summaries.ts";
+import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.ts";
+import { DAY_MS, House, IMPORTED, localTimeIn, MINUTE_MS, type Question, timeProperty } from "./house.ts";
 
 const START_MS = Date.parse("2025-03-20");
 const INTERVAL_MS = 30 * MINUTE_MS;

@@ -1,18 +1,18 @@
 /** Tests access changes in the state machine: their effect on sessions, their limits and their stored records. */
 
 import { expect, it, vi } from "vitest";
-import type { AccessChange } from "../../../src/base/access/model.js";
-import { Permissions } from "../../../src/base/access/permissions.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
-import { sessionCounts, sharedCounts } from "../../support/counts.js";
-import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { expectSameRecords } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Driver, story } from "./driver.js";
-import { close, open, subscribe, willOf } from "./session-script.js";
+import type { AccessChange } from "../../../src/base/access/model.ts";
+import { Permissions } from "../../../src/base/access/permissions.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { Sessions } from "../../../src/state-machine/sessions/sessions.ts";
+import { sessionCounts, sharedCounts } from "../../support/counts.ts";
+import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { expectSameRecords } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Driver, story } from "./driver.ts";
+import { close, open, subscribe, willOf } from "./session-script.ts";
 
 function driverWith(...changes: AccessChange[]): Driver {
   const driver = new Driver();

@@ -1,16 +1,16 @@
 /** Tests that the state machine gives the same results whether it skips unused features or calls them all. */
 import { afterEach, expect, it, vi } from "vitest";
-import { ActiveFeatures } from "../../../src/state-machine/active-features.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Consumers } from "../../../src/state-machine/consumers/consumers.js";
-import { FEATURES } from "../../../src/state-machine/features.js";
-import { TOPICS } from "../../../src/state-machine/topics/rules/feature.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put, started } from "../consumers/script.js";
-import { type Driver, story } from "./driver.js";
-import { Greedy, RULES } from "./greedy-commands.js";
+import { ActiveFeatures } from "../../../src/state-machine/active-features.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Consumers } from "../../../src/state-machine/consumers/consumers.ts";
+import { FEATURES } from "../../../src/state-machine/features.ts";
+import { TOPICS } from "../../../src/state-machine/topics/rules/feature.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put, started } from "../consumers/script.ts";
+import { type Driver, story } from "./driver.ts";
+import { Greedy, RULES } from "./greedy-commands.ts";
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -1,18 +1,18 @@
 /** Tests a token issuer's `adminGroup` setting: a user whose token lists that group is an administrator. */
 
 import { expect, it } from "vitest";
-import type { AccessChange, Identity } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { change, loginOf, user } from "../access/changes.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { delayOf } from "./delay-script.js";
-import { Driver, story } from "./driver.js";
-import { close, open, subscribe } from "./session-script.js";
+import type { AccessChange, Identity } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { change, loginOf, user } from "../access/changes.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { delayOf } from "./delay-script.ts";
+import { Driver, story } from "./driver.ts";
+import { close, open, subscribe } from "./session-script.ts";
 
 const issuer = (name: string, adminGroup?: string): AccessChange => ({
   op: "set-issuer",

@@ -1,21 +1,21 @@
 /** Compares what commands store with their admission estimates. footprint.memory.test.ts compares counted memory with the heap. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { COSTS, newTopicCost } from "../../../src/state-machine/footprint.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import { bodyBytes } from "../../../src/state-machine/message.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { put, started } from "../consumers/script.js";
-import { appended, type Driver } from "./driver.js";
-import { Greedy, RULES } from "./greedy-commands.js";
-import { TICK } from "./session-script.js";
+import { chargedBytesOf } from "../../../src/base/limits/limits.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { COSTS, newTopicCost } from "../../../src/state-machine/footprint.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import { bodyBytes } from "../../../src/state-machine/message.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { put, started } from "../consumers/script.ts";
+import { appended, type Driver } from "./driver.ts";
+import { Greedy, RULES } from "./greedy-commands.ts";
+import { TICK } from "./session-script.ts";
 
 /** Bytes that any command may add beyond its estimate: a user's totals, a table's first entry, a closed connection's record. */
 const SLACK_BYTES = 2_000;

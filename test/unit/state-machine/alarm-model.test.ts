@@ -3,13 +3,13 @@
  * follows docs/devices/alarms.md, and shares no code with the product.
  */
 import { expect, it } from "vitest";
-import { OWN_TIMES_SINCE } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { Cluster, MINUTE, set, timeProperty } from "./alarm-script.js";
+import { OWN_TIMES_SINCE } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { Cluster, MINUTE, set, timeProperty } from "./alarm-script.ts";
 
 const FOR_MS = 10 * MINUTE;
 const TOPICS = ["d/1", "d/2"];

@@ -1,12 +1,12 @@
 /** Commands and a driver for the tests of alarms. */
 
-import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "./driver.js";
-import { TICK } from "./session-script.js";
+import type { AlarmSettings, Command } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.ts";
+import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "./driver.ts";
+import { TICK } from "./session-script.ts";
 
 export const MINUTE = 60_000;
 export const HOUR = 3_600_000;

@@ -1,11 +1,11 @@
 /** Tests how alarms treat backlogs, units and words for no value from cluster version 12, and not before. */
 import { describe, expect, it } from "vitest";
-import { currentTextOf } from "../../../src/state-machine/alarms/alarm-message.js";
-import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Cluster, HOT, HOUR, MINUTE, mute, reports, set, taken, timeProperty, WARM } from "./alarm-script.js";
-import { START_MS } from "./driver.js";
+import { currentTextOf } from "../../../src/state-machine/alarms/alarm-message.ts";
+import type { AlarmSettings, Command } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Cluster, HOT, HOUR, MINUTE, mute, reports, set, taken, timeProperty, WARM } from "./alarm-script.ts";
+import { START_MS } from "./driver.ts";
 
 const at = (clusterVersion: number, ...commands: Command[]) =>
   new Cluster({ kind: "adopt-behaviour", clusterVersion }, ...commands);

@@ -2,13 +2,13 @@
 
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
-import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
-import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { countedPayload } from "../../support/counted-payload.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { holds } from "../fields/reference-scanner.js";
-import { appended, Driver } from "./driver.js";
+import { parseCondition } from "../../../src/base/fields/syntax.ts";
+import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.ts";
+import { CORRECTIONS_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { countedPayload } from "../../support/counted-payload.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { holds } from "../fields/reference-scanner.ts";
+import { appended, Driver } from "./driver.ts";
 
 const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 

@@ -1,19 +1,19 @@
 /** Tests alarms in the state machine. A name in parentheses is a public bug report about the same problem in another system. */
 
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.js";
-import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, taken, WARM } from "./alarm-script.js";
-import { START_MS } from "./driver.js";
-import { PLAIN, RULES } from "./greedy-commands.js";
-import { close, open, TICK, willOf } from "./session-script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.ts";
+import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, taken, WARM } from "./alarm-script.ts";
+import { START_MS } from "./driver.ts";
+import { PLAIN, RULES } from "./greedy-commands.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
 
 describe("a silence alarm", () => {
   it("is raised and retained at the timeout, and cleared by the next message", () => {

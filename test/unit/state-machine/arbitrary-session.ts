@@ -4,11 +4,11 @@
  * generated.
  */
 import fc from "fast-check";
-import type { Command, Envelope, SubscriptionOptions } from "../../../src/state-machine/command.js";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { close, open, optionsOf, willOf } from "./session-script.js";
+import type { Command, Envelope, SubscriptionOptions } from "../../../src/state-machine/command.ts";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import { Machine, type MachineOptions } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { close, open, optionsOf, willOf } from "./session-script.ts";
 
 /** A command that is built from the state just before it is applied. */
 type Late = (machine: Machine) => Command;

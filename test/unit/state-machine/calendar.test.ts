@@ -1,8 +1,8 @@
 /** Tests the mapping from log time to dates, after common kinds of wall-clock error. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
-import { Calendar } from "../../../src/state-machine/stream/calendar.js";
+import { RecordBatch } from "../../../src/state-machine/records/record-batch.ts";
+import { Calendar } from "../../../src/state-machine/stream/calendar.ts";
 
 const START_MS = 1_780_000_000_000;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];

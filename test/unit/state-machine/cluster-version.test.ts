@@ -1,11 +1,11 @@
 /** Tests that the cluster version changes for all nodes at the same log entry, and a node that does not support it stops. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { fatalCodeOf } from "../../support/fatal-code.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { fatalCodeOf } from "../../support/fatal-code.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
 
 it("the cluster version starts at 1, never decreases, and survives a restart", () => {
   const driver = new Driver();

@@ -1,14 +1,14 @@
 /** Tests how a wall-clock correction affects delayed publishes, from cluster version 8. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { cronOf, delayOf, everyOf } from "./delay-script.js";
-import { appended, Driver, START_MS } from "./driver.js";
-import { close, open, TICK, willOf } from "./session-script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { cronOf, delayOf, everyOf } from "./delay-script.ts";
+import { appended, Driver, START_MS } from "./driver.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
 const correct = (offsetMs: number): Command => ({ kind: "correct-dates", offsetMs });

@@ -7,14 +7,14 @@
  * 4. A restart changes nothing.
  */
 import { expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/world/chance.js";
-import { change, grant, loginOf, user } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { delayOf, everyOf } from "./delay-script.js";
-import { Driver } from "./driver.js";
+import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { change, grant, loginOf, user } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { delayOf, everyOf } from "./delay-script.ts";
+import { Driver } from "./driver.ts";
 
 const HOUR_MS = 3_600_000;
 const ADMIN = loginOf("root");

@@ -1,8 +1,8 @@
 /** Helpers that build delayed publish commands. */
 
-import type { DelayCommand } from "../../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import type { DelayCommand } from "../../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 /** Builds a delayed publish. By default it is due in one second, and its payload is its key. */
 export function delayOf(

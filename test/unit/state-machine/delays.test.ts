@@ -7,16 +7,16 @@ import {
   ANONYMOUS_IDENTITY,
   type Identity,
   OPEN_IDENTITY,
-} from "../../../src/base/access/model.js";
-import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
-import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
-import { delayedCounts } from "../../support/counts.js";
-import { recordsOf } from "../../support/kept-records.js";
-import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { delayOf } from "./delay-script.js";
-import { appended, Driver, START_MS } from "./driver.js";
-import { open } from "./session-script.js";
+} from "../../../src/base/access/model.ts";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.ts";
+import { Machine, type MachineOptions } from "../../../src/state-machine/machine.ts";
+import { delayedCounts } from "../../support/counts.ts";
+import { recordsOf } from "../../support/kept-records.ts";
+import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { delayOf } from "./delay-script.ts";
+import { appended, Driver, START_MS } from "./driver.ts";
+import { open } from "./session-script.ts";
 
 function started(options: MachineOptions = {}, clusterVersion = 6): Driver {
   const driver = new Driver(options);

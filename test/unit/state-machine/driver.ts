@@ -1,9 +1,9 @@
 /** Drives a state machine as replication would: sequences and indexes in order, and a clock that tests advance by hand. */
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
-import { Machine, type MachineOptions, type StateRecord } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { keepChanges, recordsOf } from "../../support/kept-records.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.ts";
+import { Machine, type MachineOptions, type StateRecord } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { keepChanges, recordsOf } from "../../support/kept-records.ts";
 
 export const START_MS = 1_790_000_000_000;
 

@@ -1,19 +1,19 @@
 /** Tests delayed messages and wills that become due while the disks are full, and the leader's flag that makes them wait. */
 import { describe, expect, it } from "vitest";
-import { COPIES } from "../../../cluster/disk-pressure.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { markLacksCapacity } from "../../../src/commands/patch-header.js";
-import { DueMessageGate } from "../../../src/replica/maintenance/due-message-gate.js";
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../../src/state-machine/needs.js";
-import { ADMISSION_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import { delayOf } from "./delay-script.js";
-import { appended, type Driver } from "./driver.js";
-import { close, open, TICK, willOf } from "./session-script.js";
-import { presenceOf } from "./user-script.js";
+import { COPIES } from "../../../cluster/disk-pressure.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { markLacksCapacity } from "../../../src/commands/patch-header.ts";
+import { DueMessageGate } from "../../../src/replica/maintenance/due-message-gate.ts";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../../src/state-machine/needs.ts";
+import { ADMISSION_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import { delayOf } from "./delay-script.ts";
+import { appended, type Driver } from "./driver.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
+import { presenceOf } from "./user-script.ts";
 
 const MEGABYTE = new Uint8Array(1_000_000);
 const topicsOf = (applied: Applied): string[] => appended(applied).map(({ topic }) => topic.name);

@@ -1,7 +1,7 @@
 /** Tests that the `DueTimes` queue returns due items in time order, after any additions, changes and removals. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { DueTimes } from "../../../src/state-machine/due-times.js";
+import { DueTimes } from "../../../src/state-machine/due-times.ts";
 
 interface Item {
   readonly number: number;

@@ -1,10 +1,10 @@
 /** Tests edges in the replicated state: a member admits them, and they are removed when they are declared down. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver, story } from "./driver.js";
-import { open, willOf } from "./session-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver, story } from "./driver.ts";
+import { open, willOf } from "./session-script.ts";
 
 const EDGE = "edge-a";
 const admit = (name = EDGE): Command => ({ kind: "admit-edge", name });

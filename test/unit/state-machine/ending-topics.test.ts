@@ -1,12 +1,12 @@
 /** Tests that an auto-created topic is removed once it is empty, and that a new topic of that name reuses no id or offset. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.js";
-import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { readGolden } from "../golden/read-golden.js";
-import { appended, Driver, story } from "./driver.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.ts";
+import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { appended, Driver, story } from "./driver.ts";
 
 let driver: Driver;
 

@@ -3,14 +3,14 @@
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { sharedCounts } from "../../support/counts.js";
-import { delayOf } from "./delay-script.js";
-import type { Driver } from "./driver.js";
-import { publish } from "./fleet-commands.js";
-import { close, open, subscribe, willOf } from "./session-script.js";
-import { by, consumerOf, loginOf, presenceOf, sixthGoldenDriver, withUsers } from "./user-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { sharedCounts } from "../../support/counts.ts";
+import { delayOf } from "./delay-script.ts";
+import type { Driver } from "./driver.ts";
+import { publish } from "./fleet-commands.ts";
+import { close, open, subscribe, willOf } from "./session-script.ts";
+import { by, consumerOf, loginOf, presenceOf, sixthGoldenDriver, withUsers } from "./user-script.ts";
 
 const times = <Item>(count: number, make: (n: number) => Item): Item[] =>
   Array.from({ length: count }, (_, n) => make(n));

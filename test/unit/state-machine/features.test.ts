@@ -2,13 +2,13 @@
 import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { codeTable } from "../../../src/commands/code-table.js";
-import { ACTOR } from "../../../src/commands/format.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
-import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
+import { codeTable } from "../../../src/commands/code-table.ts";
+import { ACTOR } from "../../../src/commands/format.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.ts";
+import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
 
 const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 2_000, seed: 1 });
 

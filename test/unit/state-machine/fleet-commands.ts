@@ -5,8 +5,8 @@ import {
   NO_PROPERTIES,
   SESSION_NEVER_EXPIRES,
   type Will,
-} from "../../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
+} from "../../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
 
 const MESSAGE: OutgoingMessage = {
   payload: new Uint8Array(32),

@@ -1,21 +1,21 @@
 /** Compares the state's counted memory with the heap size after garbage collection. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import { GrowingIndex } from "../../../src/store/messages/format/segment-index.js";
-import { TopicTable } from "../../../src/store/messages/memory/topic-table.js";
-import { heapBytes } from "../../support/garbage.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { holdOf } from "../presence/script.js";
-import { cronOf, delayOf } from "./delay-script.js";
-import { Driver, START_MS } from "./driver.js";
-import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.ts";
+import { GrowingIndex } from "../../../src/store/messages/format/segment-index.ts";
+import { TopicTable } from "../../../src/store/messages/memory/topic-table.ts";
+import { heapBytes } from "../../support/garbage.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { holdOf } from "../presence/script.ts";
+import { cronOf, delayOf } from "./delay-script.ts";
+import { Driver, START_MS } from "./driver.ts";
+import { name, open, publish, subscribe, willOf } from "./fleet-commands.ts";
 
 /** The number of items to store. At this size V8's hash tables are a third empty. */
 const COUNT = 11_000;

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.js";
+import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.ts";
 
 it("the name hashes of long-removed topics use bounded memory, and the oldest are dropped", () => {
   const forgotten = new ForgottenNames();

@@ -1,8 +1,8 @@
 /** Builds the states stored in test/unit/golden: every kind of record, with and without its optional fields. */
 
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver, START_MS } from "./driver.js";
-import { close, open, progress, subscribe, willOf } from "./session-script.js";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver, START_MS } from "./driver.ts";
+import { close, open, progress, subscribe, willOf } from "./session-script.ts";
 
 /** test/unit/golden/state-v1.txt: before there were sessions. */
 export function firstGoldenDriver(): Driver {

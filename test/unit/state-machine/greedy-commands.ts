@@ -1,7 +1,7 @@
 /** Generates valid commands of each kind that make the state grow as much as possible, to test the admission estimates. */
 
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
 import {
   type Command,
   type DelayCommand,
@@ -9,14 +9,14 @@ import {
   type PublishCommand,
   type TransactionCommand,
   type Write,
-} from "../../../src/state-machine/command.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import type { Chance } from "../../sim/world/chance.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { put } from "../consumers/script.js";
-import { delayOf } from "./delay-script.js";
-import { close, open, subscribe, willOf } from "./session-script.js";
+} from "../../../src/state-machine/command.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import type { Chance } from "../../sim/world/chance.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { put } from "../consumers/script.ts";
+import { delayOf } from "./delay-script.ts";
+import { close, open, subscribe, willOf } from "./session-script.ts";
 
 const many = <Item>(count: number, make: (n: number) => Item): Item[] =>
   Array.from({ length: count }, (_, n) => make(n));

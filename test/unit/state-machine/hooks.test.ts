@@ -1,11 +1,11 @@
 /** Tests the order of the features' hooks, and what the compiler requires of them. */
 import { expect, expectTypeOf, it } from "vitest";
-import { ALARMS } from "../../../src/state-machine/alarms/rules/feature.js";
-import { CONSUMERS } from "../../../src/state-machine/consumers/rules/feature.js";
-import type { Feature } from "../../../src/state-machine/feature.js";
-import { HOOKS, MESSAGE_HOOKS } from "../../../src/state-machine/features.js";
-import { PINS } from "../../../src/state-machine/pins/rules/feature.js";
-import { SHARED_SUBSCRIPTIONS } from "../../../src/state-machine/shared-subscriptions/rules/feature.js";
+import { ALARMS } from "../../../src/state-machine/alarms/rules/feature.ts";
+import { CONSUMERS } from "../../../src/state-machine/consumers/rules/feature.ts";
+import type { Feature } from "../../../src/state-machine/feature.ts";
+import { HOOKS, MESSAGE_HOOKS } from "../../../src/state-machine/features.ts";
+import { PINS } from "../../../src/state-machine/pins/rules/feature.ts";
+import { SHARED_SUBSCRIPTIONS } from "../../../src/state-machine/shared-subscriptions/rules/feature.ts";
 
 it("the features' hooks run in the same order as in earlier releases, so that old and new nodes get the same results", () => {
   const features = [SHARED_SUBSCRIPTIONS, CONSUMERS, ALARMS];

@@ -1,8 +1,8 @@
 /** Tests idempotency keys: a repeat gets the first result, a different request is rejected, and an expired key can be reused. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "./driver.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "./driver.ts";
 
 const AGE_MS = 1000;
 const keyed = (topic: string, key: string, digest = "d"): Command =>

@@ -1,14 +1,14 @@
 /** Tests the commands that store imported readings, and that a retention rule change cannot remove such readings. */
 
 import { expect, it } from "vitest";
-import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
-import { isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command, ImportCommand } from "../../../src/state-machine/command.js";
-import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
+import { isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command, ImportCommand } from "../../../src/state-machine/command.ts";
+import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
 
 const IMPORT: ImportCommand = {
   kind: "import",

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 function put(filter: string, revision: number): Command {
   const limits = { maxOpen: 5, ackWaitMs: 5_000, maxAttempts: 2, backoffMs: [0] };

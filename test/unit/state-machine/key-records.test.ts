@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import { readGolden } from "../golden/read-golden.js";
-import { publish } from "./fleet-commands.js";
-import { by, withUsers } from "./user-script.js";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { publish } from "./fleet-commands.ts";
+import { by, withUsers } from "./user-script.ts";
 
 const keyed = (user: string, key: unknown, topic = user) => by(user, publish(topic, {}, `key/${key}`));
 const isKey = (key: string) => /^[iu]\//.test(key);

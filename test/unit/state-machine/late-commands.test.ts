@@ -1,10 +1,10 @@
 /** Tests commands that arrive after their deadline or from a closed connection. The state is reloaded after every step. */
 import { beforeEach, expect, it } from "vitest";
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
-import type { Driver } from "./driver.js";
-import { close, open, TICK, willOf } from "./session-script.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { started } from "../consumers/script.ts";
+import type { Driver } from "./driver.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
 
 let driver: Driver;
 

@@ -1,7 +1,7 @@
 /** Tests that alarms ignore readings that arrive out of order, and keep working when a device's clock is wrong. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { LATE_READINGS_SINCE, RECENT_READINGS_SINCE } from "../../../src/state-machine/replay-rules.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { LATE_READINGS_SINCE, RECENT_READINGS_SINCE } from "../../../src/state-machine/replay-rules.ts";
 import {
   Cluster,
   HOT,
@@ -13,9 +13,9 @@ import {
   taken,
   timeProperty,
   WARM,
-} from "./alarm-script.js";
-import { START_MS } from "./driver.js";
-import { close, open, willOf } from "./session-script.js";
+} from "./alarm-script.ts";
+import { START_MS } from "./driver.ts";
+import { close, open, willOf } from "./session-script.ts";
 
 const adopt = (clusterVersion: number): Command => ({ kind: "adopt-behaviour", clusterVersion });
 const UPGRADE = adopt(LATE_READINGS_SINCE);

@@ -1,18 +1,18 @@
 /** Tests that readers of a wildcard filter find what plain matching finds, and visit little else. */
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
-import { candidatesFor } from "../../../src/base/topic-names/filter-candidates.js";
-import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
-import { topicsOf } from "../../../src/replica/topic-directory.js";
-import { Holdings } from "../../../src/state-machine/holdings.js";
-import type { Machine } from "../../../src/state-machine/machine.js";
-import type { TopicRef } from "../../../src/state-machine/message.js";
-import { LevelIndex } from "../../../src/state-machine/topics/level-index.js";
-import { topicSteps } from "../../../src/state-machine/topics/topic-steps.js";
-import { TopicTree } from "../../../src/state-machine/topics/topic-tree.js";
-import { Topics } from "../../../src/state-machine/topics/topics.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { PresentTopics, selectTopics } from "../../../src/topics/topic-selection.js";
+import { candidatesFor } from "../../../src/base/topic-names/filter-candidates.ts";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
+import { topicsOf } from "../../../src/replica/topic-directory.ts";
+import { Holdings } from "../../../src/state-machine/holdings.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
+import type { TopicRef } from "../../../src/state-machine/message.ts";
+import { LevelIndex } from "../../../src/state-machine/topics/level-index.ts";
+import { topicSteps } from "../../../src/state-machine/topics/topic-steps.ts";
+import { TopicTree } from "../../../src/state-machine/topics/topic-tree.ts";
+import { Topics } from "../../../src/state-machine/topics/topics.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { PresentTopics, selectTopics } from "../../../src/topics/topic-selection.ts";
 
 /** The same topics in each structure that searches them. */
 class Fleet {

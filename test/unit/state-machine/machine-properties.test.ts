@@ -4,15 +4,15 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command, Envelope } from "../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
-import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.js";
-import { keepChanges, recordsOf } from "../../support/kept-records.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { appended } from "./driver.js";
-import { CEILINGS, NaiveMachine, textOf } from "./naive-machine.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command, Envelope } from "../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
+import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.ts";
+import { keepChanges, recordsOf } from "../../support/kept-records.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { appended } from "./driver.ts";
+import { CEILINGS, NaiveMachine, textOf } from "./naive-machine.ts";
 
 const topic = fc.constantFrom("a", "b", "c/d", "e");
 const message: fc.Arbitrary<OutgoingMessage> = fc.record({

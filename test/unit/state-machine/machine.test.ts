@@ -1,9 +1,9 @@
 /** Tests the state machine's basic commands: the result, the state change and the effects of each. */
 import { describe, expect, it } from "vitest";
-import type { Command, CreateTopicCommand } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver, START_MS, story } from "./driver.js";
+import type { Command, CreateTopicCommand } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver, START_MS, story } from "./driver.ts";
 
 const create = (topic: string, changes: Partial<CreateTopicCommand> = {}): Command => ({
   kind: "create-topic",

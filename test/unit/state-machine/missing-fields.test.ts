@@ -1,11 +1,11 @@
 /** Tests that a field which disappears from a device's messages is listed as a problem, and can raise an alarm. */
 import { describe, expect, it } from "vitest";
-import { missingFieldProblems } from "../../../src/services/overview/health/missing-fields.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, WARM } from "./alarm-script.js";
-import { close, open, willOf } from "./session-script.js";
+import { missingFieldProblems } from "../../../src/services/overview/health/missing-fields.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, set, WARM } from "./alarm-script.ts";
+import { close, open, willOf } from "./session-script.ts";
 
 const UPGRADE: Command = { kind: "adopt-behaviour", clusterVersion: MISSING_FIELDS_SINCE };
 const MISSING = { when: "t is missing", forMs: 30 * MINUTE };

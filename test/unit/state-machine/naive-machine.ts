@@ -3,10 +3,10 @@
  * the real state machine with it.
  */
 
-import { isWildcard } from "../../../src/base/topic-names/topic-name.js";
-import type { Command, PublishCommand, Will } from "../../../src/state-machine/command.js";
-import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import { NaiveSessions, SESSION_CEILINGS } from "./naive-sessions.js";
+import { isWildcard } from "../../../src/base/topic-names/topic-name.ts";
+import type { Command, PublishCommand, Will } from "../../../src/state-machine/command.ts";
+import type { OutgoingMessage } from "../../../src/state-machine/message.ts";
+import { NaiveSessions, SESSION_CEILINGS } from "./naive-sessions.ts";
 
 interface NaiveTopic {
   readonly id: number;

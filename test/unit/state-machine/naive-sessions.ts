@@ -3,13 +3,13 @@
  * is published. Property tests compare the real sessions' cursors with these queues.
  */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import {
   type Command,
   SESSION_NEVER_EXPIRES,
   type SubscriptionOptions,
   type Will,
-} from "../../../src/state-machine/command.js";
+} from "../../../src/state-machine/command.ts";
 
 /** One pending delivery of a message to a session. */
 export interface NaiveDelivery {

@@ -1,8 +1,8 @@
 /** Tests nodes in the replicated state: what happens to their connections when they start or are declared down. */
 import { describe, expect, it } from "vitest";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver, story } from "./driver.js";
-import { open, willOf } from "./session-script.js";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver, story } from "./driver.ts";
+import { open, willOf } from "./session-script.ts";
 
 const UP = { kind: "node-up", mqtt: "here:1883" } as const;
 const down = (node: string, incarnation: number) => ({ kind: "node-down", node, incarnation }) as const;

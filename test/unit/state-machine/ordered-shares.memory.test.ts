@@ -1,11 +1,11 @@
 /** Measures the heap that an ordered shared subscription adds to an unordered one, and compares it with the estimate. */
 import { expect, it } from "vitest";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { heapBytes } from "../../support/garbage.js";
-import { Driver } from "./driver.js";
-import { name, open, publish, subscribe } from "./fleet-commands.js";
-import { progress } from "./session-script.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { heapBytes } from "../../support/garbage.ts";
+import { Driver } from "./driver.ts";
+import { name, open, publish, subscribe } from "./fleet-commands.ts";
+import { progress } from "./session-script.ts";
 
 const BATCH = 500;
 const MIB = 1024 * 1024;

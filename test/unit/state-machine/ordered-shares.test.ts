@@ -8,14 +8,14 @@
  * 5. A node that restarts assigns messages exactly as one that keeps running.
  */
 import { expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { dropAt } from "../../../src/state-machine/drops.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { Chance } from "../../sim/world/chance.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "./driver.js";
-import { close, open, progress, subscribe, unsubscribe } from "./session-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { dropAt } from "../../../src/state-machine/drops.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "./driver.ts";
+import { close, open, progress, subscribe, unsubscribe } from "./session-script.ts";
 
 const SHARE = { filter: "devices/#", share: "ingest" };
 const setShare = (order: "none" | "topic", levels = 0): Command => ({

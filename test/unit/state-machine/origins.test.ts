@@ -1,7 +1,7 @@
 /** Tests that each proposal is applied exactly once, even if it is repeated or arrives out of order. */
 import { describe, expect, it } from "vitest";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 /** Proposals as "origin incarnation sequence", each with its expected outcome. */
 type Script = readonly (readonly [string, "applied" | "duplicate" | "out-of-order"])[];

@@ -1,15 +1,15 @@
 /** Tests persistent sessions that subscribe with history: the state of the replay, and the bytes of its command and record. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
-import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
-import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Driver } from "./driver.js";
-import { open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { decodeProgress } from "../../../src/state-machine/sessions/session-records.ts";
+import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.ts";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Driver } from "./driver.ts";
+import { open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.ts";
 
 function past(pastAfter: number, ...filters: string[]): Command {
   return {

@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { bodyBytes } from "../../../src/state-machine/message.js";
-import { documentOf, patchOf } from "../../support/patches.js";
-import { appended, Driver } from "./driver.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { bodyBytes } from "../../../src/state-machine/message.ts";
+import { documentOf, patchOf } from "../../support/patches.ts";
+import { appended, Driver } from "./driver.ts";
 
 const MIB = 1024 * 1024;
 

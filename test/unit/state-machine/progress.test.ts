@@ -1,9 +1,9 @@
 /** Tests a session's delivery progress and the packet identifiers of its publishes: the state that acknowledgements change. */
 import { describe, expect, it } from "vitest";
-import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver } from "./driver.js";
-import { close, open, progress, subscribe } from "./session-script.js";
+import type { Command, SessionProgress } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver } from "./driver.ts";
+import { close, open, progress, subscribe } from "./session-script.ts";
 
 /** Session 1, subscribed to "t", with ten pending messages. */
 function withTen(): Driver {

@@ -1,15 +1,15 @@
 /** Tests the stored forms of the `publisher` permission, and of a subscription that asks for publishers. */
 
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { decodeSession } from "../../../src/state-machine/sessions/session-records.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Driver } from "./driver.js";
-import { open, optionsOf, subscribe } from "./session-script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { decodeSession } from "../../../src/state-machine/sessions/session-records.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Driver } from "./driver.ts";
+import { open, optionsOf, subscribe } from "./session-script.ts";
 
 const GOLDEN = readGolden("publisher-requests-v10.txt");
 const COMMANDS = {

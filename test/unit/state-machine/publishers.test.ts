@@ -1,17 +1,17 @@
 /** Tests which publisher the state machine records with a message, from cluster version 10. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { withoutPublishers } from "../../../src/commands/patch-header.js";
-import { type Command, immediateWrite, type Write } from "../../../src/state-machine/command.js";
-import { BROKER_PUBLISHER, bridgePublisher, clientPublisher } from "../../../src/state-machine/publisher.js";
-import { change, grant, loginOf, user } from "../access/changes.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { answer, LETTER, put, started } from "../consumers/script.js";
-import { holdOf, releaseOf } from "../presence/script.js";
-import { delayOf, everyOf } from "./delay-script.js";
-import { appended, type Driver } from "./driver.js";
-import { close, open, TICK, willOf } from "./session-script.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { withoutPublishers } from "../../../src/commands/patch-header.ts";
+import { type Command, immediateWrite, type Write } from "../../../src/state-machine/command.ts";
+import { BROKER_PUBLISHER, bridgePublisher, clientPublisher } from "../../../src/state-machine/publisher.ts";
+import { change, grant, loginOf, user } from "../access/changes.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { answer, LETTER, put, started } from "../consumers/script.ts";
+import { holdOf, releaseOf } from "../presence/script.ts";
+import { delayOf, everyOf } from "./delay-script.ts";
+import { appended, type Driver } from "./driver.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
 
 const ANA = loginOf("ana");
 const ON_HTTP = clientPublisher("ana", "");

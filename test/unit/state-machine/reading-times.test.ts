@@ -1,15 +1,15 @@
 /** Tests that an alarm message gives the time of a reading that is old. */
 
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command, LastReading } from "../../../src/state-machine/command.js";
-import { READING_TIMES_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, taken, WARM } from "./alarm-script.js";
-import { START_MS } from "./driver.js";
-import { close, open, willOf } from "./session-script.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command, LastReading } from "../../../src/state-machine/command.ts";
+import { READING_TIMES_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Cluster, HOT, HOUR, MINUTE, mute, QUIET, reports, taken, WARM } from "./alarm-script.ts";
+import { START_MS } from "./driver.ts";
+import { close, open, willOf } from "./session-script.ts";
 
 const UPGRADE: Command = { kind: "adopt-behaviour", clusterVersion: READING_TIMES_SINCE };
 const OLD_MS = START_MS - 50 * HOUR;

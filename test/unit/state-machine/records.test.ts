@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
 import {
   decodeMeta,
   RECORD_VERSION,
@@ -10,14 +10,14 @@ import {
   RECORD_VERSION_LAG,
   RECORD_VERSION_LATE,
   RECORD_VERSION_NAMED,
-} from "../../../src/state-machine/records/records.js";
-import { sessionCounts } from "../../support/counts.js";
-import { fatalCodeOf } from "../../support/fatal-code.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { expectSameRecords } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { Driver, START_MS } from "./driver.js";
-import { firstGoldenDriver, goldenDriver, goneDriver, listedDriver, upkeptDriver } from "./golden-state.js";
+} from "../../../src/state-machine/records/records.ts";
+import { sessionCounts } from "../../support/counts.ts";
+import { fatalCodeOf } from "../../support/fatal-code.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { expectSameRecords } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { Driver, START_MS } from "./driver.ts";
+import { firstGoldenDriver, goldenDriver, goneDriver, listedDriver, upkeptDriver } from "./golden-state.ts";
 
 const recordsIn = (...files: string[]): StateRecord[] => {
   const byKey = new Map(files.flatMap((file) => [...readGolden(file)]));

@@ -1,11 +1,11 @@
 /** Tests retained messages (MQTT 3.1.1, 3.3.1.3). A topic retains at most one: the last in log order. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { clientNumberOf } from "../../../src/state-machine/effects.js";
-import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { appended, Driver, START_MS } from "./driver.js";
-import { open, subscribe, willOf } from "./session-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { clientNumberOf } from "../../../src/state-machine/effects.ts";
+import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { appended, Driver, START_MS } from "./driver.ts";
+import { open, subscribe, willOf } from "./session-script.ts";
 
 const retain = (topic: string, body: string, message: Partial<OutgoingMessage> = {}): Command =>
   publishOf(topic, body, {}, { retain: true, ...message });

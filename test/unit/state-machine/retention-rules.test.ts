@@ -1,17 +1,17 @@
 /** Tests retention rules in the state machine: validation, precedence, full disk quotas, and stored formats. */
 
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { delayOf } from "./delay-script.js";
-import { appended, Driver } from "./driver.js";
-import { FOREVER, removeRule, setRule } from "./retention-script.js";
-import { close, open, willOf } from "./session-script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { delayOf } from "./delay-script.ts";
+import { appended, Driver } from "./driver.ts";
+import { FOREVER, removeRule, setRule } from "./retention-script.ts";
+import { close, open, willOf } from "./session-script.ts";
 
 const AUDIT = setRule("audit/#", { ageMs: FOREVER, bytes: 1_000, whenFull: "refuse" });
 const FILL = publishOf("audit/a", "x".repeat(1_000));

@@ -1,5 +1,5 @@
 /** Helpers that build commands to set and remove retention rules. */
-import type { RetentionChange, RetentionRule } from "../../../src/state-machine/command.js";
+import type { RetentionChange, RetentionRule } from "../../../src/state-machine/command.ts";
 
 export const FOREVER = Number.POSITIVE_INFINITY;
 

@@ -9,16 +9,16 @@
  * 6. A restart changes nothing.
  */
 import { expect, it } from "vitest";
-import type { Identity } from "../../../src/base/access/model.js";
-import type { Revocation } from "../../../src/base/access/revocations.js";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/world/chance.js";
-import { change, deny, grant, loginOf } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { delayOf } from "./delay-script.js";
-import { appended, Driver } from "./driver.js";
-import { close, open, subscribe, TICK, willOf } from "./session-script.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import type { Revocation } from "../../../src/base/access/revocations.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { change, deny, grant, loginOf } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { delayOf } from "./delay-script.ts";
+import { appended, Driver } from "./driver.ts";
+import { close, open, subscribe, TICK, willOf } from "./session-script.ts";
 
 const ISSUERS = ["shop", "other"];
 const USERS = ["ana", "bo"];

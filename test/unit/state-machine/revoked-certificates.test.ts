@@ -1,17 +1,17 @@
 /** Tests the revocation of certificates in the state machine and the gate. */
 import { expect, it } from "vitest";
-import type { CertificateId, Identity } from "../../../src/base/access/model.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { replicableIdentity } from "../../../src/state-machine/access/codec.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { plainGate } from "../../support/gate.js";
-import { change, grant, loginOf } from "../access/changes.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { holdOf } from "../presence/script.js";
-import { delayOf } from "./delay-script.js";
-import { appended, Driver } from "./driver.js";
-import { open, TICK } from "./session-script.js";
+import type { CertificateId, Identity } from "../../../src/base/access/model.ts";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { replicableIdentity } from "../../../src/state-machine/access/codec.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { plainGate } from "../../support/gate.ts";
+import { change, grant, loginOf } from "../access/changes.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { holdOf } from "../presence/script.ts";
+import { delayOf } from "./delay-script.ts";
+import { appended, Driver } from "./driver.ts";
+import { open, TICK } from "./session-script.ts";
 
 const LEAF = { issuer: "CN=Devices", serial: "1000" };
 const INTERMEDIATE = { issuer: "CN=Root", serial: "0A" };

@@ -2,16 +2,16 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
-import { decodeDelay } from "../../../src/state-machine/delays/delay-records.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { recordsOf } from "../../support/kept-records.js";
-import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
-import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { cronOf, delayOf, everyOf } from "./delay-script.js";
-import { appended, Driver, START_MS } from "./driver.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.ts";
+import { decodeDelay } from "../../../src/state-machine/delays/delay-records.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { recordsOf } from "../../support/kept-records.ts";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
+import { expectSameRecords, inCurrentFormat, withGolden } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { cronOf, delayOf, everyOf } from "./delay-script.ts";
+import { appended, Driver, START_MS } from "./driver.ts";
 
 const EVERY = everyOf("t", "k", 1_000);
 const cron = (firstMs: number, startMs = 0): DelayCommand =>

@@ -1,20 +1,20 @@
 /** Tests identities from a login service in the state machine: their grants apply wherever a permission is checked again. */
 
 import { expect, it } from "vitest";
-import type { Identity } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { sessionCounts } from "../../support/counts.js";
-import { change, grant, loginOf, user } from "../access/changes.js";
-import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
-import { expectSameRecords, inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { delayOf } from "./delay-script.js";
-import { Driver, story } from "./driver.js";
-import { close, open, subscribe, willOf } from "./session-script.js";
-import { presenceOf } from "./user-script.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { sessionCounts } from "../../support/counts.ts";
+import { change, grant, loginOf, user } from "../access/changes.ts";
+import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.ts";
+import { expectSameRecords, inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { delayOf } from "./delay-script.ts";
+import { Driver, story } from "./driver.ts";
+import { close, open, subscribe, willOf } from "./session-script.ts";
+import { presenceOf } from "./user-script.ts";
 
 const USE = change({ op: "use-login-service" });
 const BLOCK = change({ op: "set-user", name: "ana", blocked: true });

@@ -1,9 +1,9 @@
 /** Tests that everything that a client can add to the replicated state has a limit. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { close, open, optionsOf, willOf } from "./session-script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { close, open, optionsOf, willOf } from "./session-script.ts";
 
 const publish = (packetId: number) =>
   publishOf("t", "x", { sessionNumber: 1, receipt: { epoch: 1, packetId } });

@@ -5,19 +5,19 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { CommandResult, Effect } from "../../../src/state-machine/effects.js";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { Session } from "../../../src/state-machine/sessions/session-view.js";
-import { sessionCounts } from "../../support/counts.js";
-import { keepChanges, recordsOf } from "../../support/kept-records.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { clusterHistory } from "./arbitrary-session.js";
-import { appended } from "./driver.js";
-import { CEILINGS, NaiveMachine } from "./naive-machine.js";
-import { deliveryOf, type NaiveDelivery, type NaiveSession, type NaiveSessions } from "./naive-sessions.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { CommandResult, Effect } from "../../../src/state-machine/effects.ts";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { Session } from "../../../src/state-machine/sessions/session-view.ts";
+import { sessionCounts } from "../../support/counts.ts";
+import { keepChanges, recordsOf } from "../../support/kept-records.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { clusterHistory } from "./arbitrary-session.ts";
+import { appended } from "./driver.ts";
+import { CEILINGS, NaiveMachine } from "./naive-machine.ts";
+import { deliveryOf, type NaiveDelivery, type NaiveSession, type NaiveSessions } from "./naive-sessions.ts";
 
 const history = clusterHistory(CEILINGS);
 

@@ -6,8 +6,8 @@ import type {
   SessionProgress,
   SubscriptionOptions,
   Will,
-} from "../../../src/state-machine/command.js";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
+} from "../../../src/state-machine/command.ts";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
 
 const NOTHING = new Uint8Array(0);
 

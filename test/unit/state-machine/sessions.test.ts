@@ -1,12 +1,12 @@
 /** Tests sessions and their connections, by clause of the MQTT standard: the result of a CONNECT, and the state after a disconnect. */
 
 import { describe, expect, it } from "vitest";
-import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import { sessionCounts } from "../../support/counts.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver, START_MS } from "./driver.js";
-import { close, open, progress, subscribe, TICK, unsubscribe, willOf } from "./session-script.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import { sessionCounts } from "../../support/counts.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver, START_MS } from "./driver.ts";
+import { close, open, progress, subscribe, TICK, unsubscribe, willOf } from "./session-script.ts";
 
 const DONE = { kind: "done" };
 const DISPLACED = { kind: "failed", code: "session_displaced" };

@@ -1,10 +1,10 @@
 /** A state machine with shared subscriptions and named clients, so that tests read as scripts. */
-import type { OpenSessionCommand, SubscriptionOptions } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { close, open, progress, subscribe } from "./session-script.js";
+import type { OpenSessionCommand, SubscriptionOptions } from "../../../src/state-machine/command.ts";
+import type { Applied } from "../../../src/state-machine/effects.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { close, open, progress, subscribe } from "./session-script.ts";
 
 export const SHARE = { share: "g", filter: "t/#" };
 

@@ -5,12 +5,12 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { sharedCounts } from "../../support/counts.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { close, open, progress, subscribe, TICK } from "./session-script.js";
-import { ShareScript } from "./share-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { sharedCounts } from "../../support/counts.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { close, open, progress, subscribe, TICK } from "./session-script.ts";
+import { ShareScript } from "./share-script.ts";
 
 describe("when all shared subscriptions together reach the limit on unacknowledged messages", () => {
   it("a waiting message is assigned when the last member of another shared subscription leaves", () => {

@@ -1,9 +1,9 @@
 /** Tests members of shared subscriptions that leave with messages in flight (MQTT 5.0, 4.8.2): which messages are reassigned. */
 
 import { describe, expect, it } from "vitest";
-import { sharedCounts } from "../../support/counts.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { ShareScript, scriptOf } from "./share-script.js";
+import { sharedCounts } from "../../support/counts.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { ShareScript, scriptOf } from "./share-script.ts";
 
 describe("when a shared subscription member's connection ends", () => {
   it("its QoS 1 messages go to other members at once, in order", () => {

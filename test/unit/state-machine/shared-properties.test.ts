@@ -8,13 +8,13 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import type { Applied, SharedItem } from "../../../src/state-machine/effects.js";
-import { SHARED_WINDOWS_SINCE } from "../../../src/state-machine/replay-rules.js";
-import { sharedCounts } from "../../support/counts.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { close, open, progress, subscribe } from "./session-script.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import type { Applied, SharedItem } from "../../../src/state-machine/effects.ts";
+import { SHARED_WINDOWS_SINCE } from "../../../src/state-machine/replay-rules.ts";
+import { sharedCounts } from "../../support/counts.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { close, open, progress, subscribe } from "./session-script.ts";
 
 const CLIENTS = ["a", "b", "c", "d"] as const;
 const SHARES = [

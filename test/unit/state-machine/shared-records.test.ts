@@ -2,18 +2,18 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
-import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
-import { SharedBacklog } from "../../../src/state-machine/shared-subscriptions/shared-backlog.js";
+import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
+import { RecordBatch } from "../../../src/state-machine/records/record-batch.ts";
+import { SharedBacklog } from "../../../src/state-machine/shared-subscriptions/shared-backlog.ts";
 import {
   decodeWaiting,
   type UnassignedMessage,
-} from "../../../src/state-machine/shared-subscriptions/shared-records.js";
-import { sharedCounts } from "../../support/counts.js";
-import { fatalCodeOf } from "../../support/fatal-code.js";
-import { expectSameRecords } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { ShareScript } from "./share-script.js";
+} from "../../../src/state-machine/shared-subscriptions/shared-records.ts";
+import { sharedCounts } from "../../support/counts.ts";
+import { fatalCodeOf } from "../../support/fatal-code.ts";
+import { expectSameRecords } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { ShareScript } from "./share-script.ts";
 
 /** Builds two shared subscriptions that cover every kind of record: idle and busy members, and waiting messages of each kind. */
 function goldenScript(): ShareScript {

@@ -1,10 +1,10 @@
 /** Tests shared subscriptions (MQTT 5.0, 4.8.2), clause by clause. "a 1q2" says that client a was given the message at position 1 with QoS 2. */
 
 import { describe, expect, it } from "vitest";
-import { sharedCounts } from "../../support/counts.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { subscribe } from "./session-script.js";
-import { SHARE, ShareScript, scriptOf } from "./share-script.js";
+import { sharedCounts } from "../../support/counts.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { subscribe } from "./session-script.ts";
+import { SHARE, ShareScript, scriptOf } from "./share-script.ts";
 
 describe("a shared subscription assigns messages", () => {
   it("to one member each, in round-robin order", () => {

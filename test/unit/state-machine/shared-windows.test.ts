@@ -1,18 +1,18 @@
 /** Tests how a member of a shared subscription reports its capacity and returns unsent messages, and how both are stored. */
 
 import { expect, test } from "vitest";
-import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { SessionProgress } from "../../../src/state-machine/command.js";
+import { ByteWriter } from "../../../src/base/codec/byte-writer.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { SessionProgress } from "../../../src/state-machine/command.ts";
 import {
   decodeMember,
   encodeMember,
   NO_TRIAL,
-} from "../../../src/state-machine/shared-subscriptions/shared-records.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { progress } from "./session-script.js";
-import { ShareScript } from "./share-script.js";
+} from "../../../src/state-machine/shared-subscriptions/shared-records.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { progress } from "./session-script.ts";
+import { ShareScript } from "./share-script.ts";
 
 function scriptAt(clusterVersion: number): ShareScript {
   const script = new ShareScript();

@@ -1,10 +1,10 @@
 /** Tests subscriptions of persistent sessions, by clause (MQTT 5.0, 3.8 and 3.10): matching, replacement and retained messages. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { close, open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { close, open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.ts";
 
 const MAX = limits.subscriptionsPerConnectionMax;
 const message = (topic = "t") => publishOf(topic, "x");

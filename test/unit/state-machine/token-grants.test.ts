@@ -1,17 +1,17 @@
 /** Tests how the state machine stores and applies the grants that a token carries. */
 
 import { expect, it } from "vitest";
-import type { Identity } from "../../../src/base/access/model.js";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { Machine } from "../../../src/state-machine/machine.js";
-import { change, loginOf } from "../access/changes.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { delayOf } from "./delay-script.js";
-import { Driver, story } from "./driver.js";
-import { close, open, subscribe } from "./session-script.js";
+import type { Identity } from "../../../src/base/access/model.ts";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { Machine } from "../../../src/state-machine/machine.ts";
+import { change, loginOf } from "../access/changes.ts";
+import { encodeEnvelope } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { delayOf } from "./delay-script.ts";
+import { Driver, story } from "./driver.ts";
+import { close, open, subscribe } from "./session-script.ts";
 
 const TRUST = change({ op: "set-issuer", name: "idp", settings: '{"grantsClaim":"grants"}' });
 const tokenFor = (room: string): Identity =>

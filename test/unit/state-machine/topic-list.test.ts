@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/state-machine/command.js";
-import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
-import { collect } from "../../support/garbage.js";
-import { Driver } from "./driver.js";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.ts";
+import { collect } from "../../support/garbage.ts";
+import { Driver } from "./driver.ts";
 
 const create = (topic: string): Command => ({
   kind: "create-topic",

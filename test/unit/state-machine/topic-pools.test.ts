@@ -1,10 +1,10 @@
 /** Tests whether system topics count against the replicated limit on topics. */
 import { describe, expect, it } from "vitest";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Driver } from "./driver.js";
-import { open } from "./session-script.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Driver } from "./driver.ts";
+import { open } from "./session-script.ts";
 
 const settings = { filter: "d/1", where: [], when: "> 8", until: "", forMs: 0 };
 

@@ -1,8 +1,8 @@
 /** Tests the sums of published messages under a prefix. */
 import { expect, it } from "vitest";
-import { Holdings } from "../../../src/state-machine/holdings.js";
-import { type MutableTopic, Topics } from "../../../src/state-machine/topics/topics.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { Holdings } from "../../../src/state-machine/holdings.ts";
+import { type MutableTopic, Topics } from "../../../src/state-machine/topics/topics.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 const FIELDS = { user: "", retention: {}, createdAtMs: 0, nextOffset: 1, isNamed: false };
 

@@ -1,8 +1,8 @@
 /** Tests that the topic tree finds the same names as `filterMatches`, after any additions and removals. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
-import { TopicTree } from "../../../src/state-machine/topics/topic-tree.js";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
+import { TopicTree } from "../../../src/state-machine/topics/topic-tree.ts";
 
 const level = fc.constantFrom("a", "b", "", "$x");
 const name = fc

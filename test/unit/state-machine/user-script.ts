@@ -1,12 +1,12 @@
 /** A state machine with users, and helpers that build their commands. */
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { delayOf } from "./delay-script.js";
-import { Driver } from "./driver.js";
-import { publish } from "./fleet-commands.js";
-import { open, subscribe, willOf } from "./session-script.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { Command, ConsumerSettings } from "../../../src/state-machine/command.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { delayOf } from "./delay-script.ts";
+import { Driver } from "./driver.ts";
+import { publish } from "./fleet-commands.ts";
+import { open, subscribe, willOf } from "./session-script.ts";
 
 export const loginOf = (user: string): Identity => ({
   ...ANONYMOUS_IDENTITY,

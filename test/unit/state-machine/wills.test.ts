@@ -1,10 +1,10 @@
 /** Tests wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published and when they are not. */
 
 import { describe, expect, it } from "vitest";
-import type { Command, Will } from "../../../src/state-machine/command.js";
-import { sessionCounts } from "../../support/counts.js";
-import { appended, Driver, START_MS, story } from "./driver.js";
-import { close, open, TICK, willOf } from "./session-script.js";
+import type { Command, Will } from "../../../src/state-machine/command.ts";
+import { sessionCounts } from "../../support/counts.ts";
+import { appended, Driver, START_MS, story } from "./driver.ts";
+import { close, open, TICK, willOf } from "./session-script.ts";
 
 const LOST = close(1, 1, { withWill: true });
 const GOODBYE = close(1, 1);

@@ -1,8 +1,8 @@
 /** Tests that a large block is read from disk once when a reader takes it in parts. */
 import { expect, test } from "vitest";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, query, Stream, show } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, query, Stream, show } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const BLOCK_MESSAGES = 200;
 

@@ -1,13 +1,13 @@
 /** Tests the encoding of message blocks. Blocks that earlier versions stored must stay readable. */
 import { describe, expect, it } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import {
   decodeBlock,
   encodeBlock,
   isIntactBlock,
   scratch,
-} from "../../../src/store/messages/format/block.js";
-import { Stream, show, topicOf } from "../contracts/message-store.stream.js";
+} from "../../../src/store/messages/format/block.ts";
+import { Stream, show, topicOf } from "../contracts/message-store.stream.ts";
 
 const OF_0_1_BEFORE_PROPERTIES =
   "66000000ac27f93f07000000040000000b00000004000000000000000000f03f000000000000000000008056febc78420040a44affbc78420000056669727374013100010a746578742f706c61696e021d040280a0f1c2b1346f6cc3a1013202c1843d0000ff";

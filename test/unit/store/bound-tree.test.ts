@@ -1,7 +1,7 @@
 /** Compares the search for the highest bounds with a plain sort, and counts the bounds that it reads. */
 import { expect, it } from "vitest";
-import { Bound, Bounded, BoundTree } from "../../../src/store/messages/memory/bound-tree.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { Bound, Bounded, BoundTree } from "../../../src/store/messages/memory/bound-tree.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 function forest(seed: number) {
   const random = seededRandom(seed);

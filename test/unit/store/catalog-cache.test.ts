@@ -3,17 +3,17 @@
  * then behaves like one that has read them all.
  */
 import { describe, expect, test } from "vitest";
-import { systemScheduler } from "../../../common/scheduler.js";
-import type { RetentionRule } from "../../../src/state-machine/command.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import { SegmentCatalog } from "../../../src/store/messages/segments/segment-catalog.js";
-import { SuspectSegments } from "../../../src/store/messages/segments/suspects.js";
-import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.js";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { sample } from "../../support/effort.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { systemScheduler } from "../../../common/scheduler.ts";
+import type { RetentionRule } from "../../../src/state-machine/command.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import { SegmentCatalog } from "../../../src/store/messages/segments/segment-catalog.ts";
+import { SuspectSegments } from "../../../src/store/messages/segments/suspects.ts";
+import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.ts";
+import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { sample } from "../../support/effort.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -23,8 +23,8 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { path, segmentsOf } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { path, segmentsOf } from "./store-on-disk.ts";
 
 const TOPICS = [1, 2, 3, 4, 5, 6, 7, 8];
 const CACHE_FILES = ["/d/messages/counts.cache", "/d/messages/segments.cache"];

@@ -1,10 +1,10 @@
 /** Tests retention while a file is damaged, and after its repair. */
 import { describe, expect, it } from "vitest";
-import type { RetentionRule } from "../../../src/state-machine/command.js";
-import type { TopicLimits } from "../../../src/store/retention-store.js";
-import { FOREVER, policy, readAll, Stream } from "../contracts/message-store.stream.js";
-import { fleet, PackedStore } from "./packed-store.js";
-import { path } from "./store-on-disk.js";
+import type { RetentionRule } from "../../../src/state-machine/command.ts";
+import type { TopicLimits } from "../../../src/store/retention-store.ts";
+import { FOREVER, policy, readAll, Stream } from "../contracts/message-store.stream.ts";
+import { fleet, PackedStore } from "./packed-store.ts";
+import { path } from "./store-on-disk.ts";
 
 const under = (limits: Partial<RetentionRule>): TopicLimits => ({
   ...FOREVER,

@@ -2,8 +2,8 @@
 import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -12,8 +12,8 @@ import {
   readAll,
   rewriteAll,
   Stream,
-} from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const THERMOMETER = 1;
 const CAMERA = 2;

@@ -1,6 +1,6 @@
 /** Tests the check for damage that runs before a store file goes into a snapshot. The check reads only the file's new part. */
 import { describe, expect, it } from "vitest";
-import { filled, opened, path } from "./store-on-disk.js";
+import { filled, opened, path } from "./store-on-disk.ts";
 
 const CORRUPT = { code: "store_corrupt" };
 

@@ -1,9 +1,9 @@
 /** Measures the buffers that searches for the last messages hold while they wait for their next read. */
 import { expect, test } from "vitest";
-import { collect } from "../../support/garbage.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import { collect } from "../../support/garbage.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,9 +1,9 @@
 /** Counts the reads with which a search finds the last messages of many topics. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { SegmentReader } from "../../../src/store/messages/reading/segment-reader.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import { SegmentReader } from "../../../src/store/messages/reading/segment-reader.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 it.each([11, 110])(
   "the last messages of topics that lie %i positions apart take few reads",

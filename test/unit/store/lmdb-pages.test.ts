@@ -1,6 +1,6 @@
 /** Tests how the LMDB file check tracks the pages in use, and validates the lists of free pages. */
 import { describe, expect, it } from "vitest";
-import { LmdbPages } from "../../../src/store/state/lmdb-file.js";
+import { LmdbPages } from "../../../src/store/state/lmdb-file.ts";
 
 function listOf(...entries: readonly number[]): Buffer {
   const list = Buffer.alloc(entries.length * 8);

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { open as openLmdb, type RootDatabase } from "lmdb";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import { sample } from "../../support/effort.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
+import { sample } from "../../support/effort.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 const PAGE_BYTES = 4_096;
 

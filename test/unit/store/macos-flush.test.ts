@@ -3,8 +3,8 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { nodeDisk } from "../../../common/node-disk.js";
-import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
+import { nodeDisk } from "../../../common/node-disk.ts";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
 
 const { platform } = process;
 const runOn = (value: string): unknown => Object.defineProperty(process, "platform", { value });

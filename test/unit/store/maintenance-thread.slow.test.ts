@@ -3,13 +3,13 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { onMemoryCheck } from "../../../common/memory-check.js";
-import { threadProgram } from "../../../src/base/runtime/package.js";
-import type { MaintenanceRunner } from "../../../src/store/maintenance.js";
-import { MaintenanceThread } from "../../../src/store/maintenance-thread.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.js";
-import { fleet } from "./packed-store.js";
+import { onMemoryCheck } from "../../../common/memory-check.ts";
+import { threadProgram } from "../../../src/base/runtime/package.ts";
+import type { MaintenanceRunner } from "../../../src/store/maintenance.ts";
+import { MaintenanceThread } from "../../../src/store/maintenance-thread.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.ts";
+import { fleet } from "./packed-store.ts";
 
 const { all } = fleet(200, 160);
 const sparse = fleet(5_000, 8).all;

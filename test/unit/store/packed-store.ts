@@ -1,13 +1,13 @@
 /** A store that compresses in tiny units, so that a few hundred messages cover every layout of a compressed segment. */
 import { expect } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import type { BlockSource, Shortfall } from "../../../src/store/repairs.js";
-import type { RewritePolicy } from "../../../src/store/retention-store.js";
-import type { SegmentStoreOptions } from "../../../src/store/segment-parts.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, readAll, rewriteAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import type { BlockSource, Shortfall } from "../../../src/store/repairs.ts";
+import type { RewritePolicy } from "../../../src/store/retention-store.ts";
+import type { SegmentStoreOptions } from "../../../src/store/segment-parts.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, readAll, rewriteAll, Stream, show, topicOf } from "../contracts/message-store.stream.ts";
 
 /** Each device sends a reading in each round, a millisecond after the one before. */
 export function fleet(devices: number, rounds: number): Stream {

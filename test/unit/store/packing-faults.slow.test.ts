@@ -1,10 +1,10 @@
 /** Tests power cuts while segments are compressed and merged, and damage in compressed files. */
 import { describe, expect, it } from "vitest";
-import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
-import { sample } from "../../support/effort.js";
-import { FOREVER, policy, readAll } from "../contracts/message-store.stream.js";
-import { fleet, PackedStore } from "./packed-store.js";
-import { keepOnly } from "./store-on-disk.js";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.ts";
+import { sample } from "../../support/effort.ts";
+import { FOREVER, policy, readAll } from "../contracts/message-store.stream.ts";
+import { fleet, PackedStore } from "./packed-store.ts";
+import { keepOnly } from "./store-on-disk.ts";
 
 const ALL = fleet(18, 15).all;
 const indexOf = (segment: string) => segment.replace(".seg", ".idx");

@@ -1,12 +1,12 @@
 /** Tests that compressing the store's files does not change the result of any read. */
 
 import { describe, expect, it } from "vitest";
-import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.js";
-import type { MemberStore } from "../../../src/store/member-store.js";
-import type { TopicSelection } from "../../../src/store/message-store.js";
-import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
+import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.ts";
+import type { MemberStore } from "../../../src/store/member-store.ts";
+import type { TopicSelection } from "../../../src/store/message-store.ts";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
 import {
   FOREVER,
   PUBLISHERS,
@@ -15,8 +15,8 @@ import {
   readAll,
   Stream,
   show,
-} from "../contracts/message-store.stream.js";
-import { fleet, PackedStore } from "./packed-store.js";
+} from "../contracts/message-store.stream.ts";
+import { fleet, PackedStore } from "./packed-store.ts";
 
 const noise = (chance: Chance, length: number) =>
   Buffer.from(Array.from({ length }, () => chance.whole(0, 255)));

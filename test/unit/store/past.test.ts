@@ -1,13 +1,13 @@
 /** Tests `startOfHistory` on real segments: its results compared with a naive model, and its disk reads as the store grows. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.js";
-import { GROUP_HEADER_BYTES } from "../../../src/store/messages/format/block.js";
-import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/format/segment-format.js";
-import type { SegmentStore } from "../../../src/store/segment-store.js";
-import { sample } from "../../support/effort.js";
-import { pastAmong } from "../../support/naive-past.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.ts";
+import { GROUP_HEADER_BYTES } from "../../../src/store/messages/format/block.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/format/segment-format.ts";
+import type { SegmentStore } from "../../../src/store/segment-store.ts";
+import { sample } from "../../support/effort.ts";
+import { pastAmong } from "../../support/naive-past.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -18,8 +18,8 @@ import {
   rewriteAll,
   Stream,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { opened, path } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { opened, path } from "./store-on-disk.ts";
 
 const TOPICS = 30;
 const topic = fc.integer({ min: 1, max: TOPICS });

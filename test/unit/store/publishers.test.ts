@@ -1,13 +1,13 @@
 /** Tests that the message store keeps each message's publisher in every format, and erases it with the message. */
 import { describe, expect, it } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { clientPublisher } from "../../../src/state-machine/publisher.js";
-import { decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../../../src/store/messages/format/block.js";
-import { MESSAGE_PIECE, openPiece } from "../../../src/store/messages/format/piece.js";
-import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/format/segment-format.js";
-import { RecentMessages } from "../../../src/store/messages/memory/recent-messages.js";
-import { FOREVER, PUBLISHERS, policy, readAll, Stream, show } from "../contracts/message-store.stream.js";
-import { PackedStore } from "./packed-store.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { clientPublisher } from "../../../src/state-machine/publisher.ts";
+import { decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../../../src/store/messages/format/block.ts";
+import { MESSAGE_PIECE, openPiece } from "../../../src/store/messages/format/piece.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/format/segment-format.ts";
+import { RecentMessages } from "../../../src/store/messages/memory/recent-messages.ts";
+import { FOREVER, PUBLISHERS, policy, readAll, Stream, show } from "../contracts/message-store.stream.ts";
+import { PackedStore } from "./packed-store.ts";
 
 /** Twelve topics, whose publishers change with each message, in runs, or never. */
 function mixed(): readonly StoredMessage[] {

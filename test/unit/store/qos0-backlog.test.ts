@@ -1,13 +1,13 @@
 /** Tests that the store neither keeps nor reads QoS 0 messages for an offline session, which will never receive them. */
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { type Disk, readWhole } from "../../../common/disk.js";
-import type { MessageStore } from "../../../src/store/message-store.js";
-import { decodeTrims } from "../../../src/store/messages/format/trims.js";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, policy, readAll, rewriteAll, Stream, show } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import { type Disk, readWhole } from "../../../common/disk.ts";
+import type { MessageStore } from "../../../src/store/message-store.ts";
+import { decodeTrims } from "../../../src/store/messages/format/trims.ts";
+import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, policy, readAll, rewriteAll, Stream, show } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const EVENTS = 1;
 const PICTURES = 2;

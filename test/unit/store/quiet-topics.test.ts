@@ -1,9 +1,9 @@
 /** Tests that reading a few quiet topics does not get more expensive as other topics fill the store. */
 import { describe, expect, test } from "vitest";
-import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, positions, query, Stream } from "../contracts/message-store.stream.js";
-import { opened, segmentsOf } from "./store-on-disk.js";
+import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, positions, query, Stream } from "../contracts/message-store.stream.ts";
+import { opened, segmentsOf } from "./store-on-disk.ts";
 
 const QUIET = 99;
 const quiet = { topics: { ids: [QUIET] } };

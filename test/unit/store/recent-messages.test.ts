@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { bodyBytes, type StoredMessage } from "../../../src/state-machine/message.js";
+import { bodyBytes, type StoredMessage } from "../../../src/state-machine/message.ts";
 import {
   MESSAGE_OVERHEAD_BYTES,
   RecentMessages,
-} from "../../../src/store/messages/memory/recent-messages.js";
+} from "../../../src/store/messages/memory/recent-messages.ts";
 
 const SIZES = [0, 1, 64, 500, 2_048, 2_049, 3_000];
 

@@ -1,8 +1,8 @@
 /** Tests that the index of the active segment, which is in memory, does not grow with the number of removed topics. */
 import { expect, test } from "vitest";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.js";
-import { opened, segmentsOf } from "./store-on-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, Stream } from "../contracts/message-store.stream.ts";
+import { opened, segmentsOf } from "./store-on-disk.ts";
 
 test.each([
   ["removed topics end a segment early", true, 2],

@@ -1,11 +1,11 @@
 /** Tests how a message store repairs a damaged file from another member's store, whose files may be split differently. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { sample } from "../../support/effort.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { sample } from "../../support/effort.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   PUBLISHERS,
@@ -16,8 +16,8 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { keepOnly, path } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { keepOnly, path } from "./store-on-disk.ts";
 
 const TOPICS = [1, 2, 3, 4];
 /** The only message of topic 4, in the newest file. */

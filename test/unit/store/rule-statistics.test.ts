@@ -1,9 +1,9 @@
 /** Tests that the statistics of retention rules and of the history are exact without a pass over all topics. */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, FOREVER, policy, Stream } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, FOREVER, policy, Stream } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const rule = { filter: "some/#", whenFull: "drop" } as const;
 

@@ -1,11 +1,11 @@
 /** Tests readers during writes and retention. No reader may see a message twice, or miss one without a reported gap. */
 import { describe, expect, it } from "vitest";
-import type { DiskFile, DiskMode } from "../../../common/disk.js";
-import type { SegmentStore } from "../../../src/store/segment-store.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, FOREVER, policy, positions, query, Stream } from "../contracts/message-store.stream.js";
-import { opened } from "./store-on-disk.js";
+import type { DiskFile, DiskMode } from "../../../common/disk.ts";
+import type { SegmentStore } from "../../../src/store/segment-store.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, FOREVER, policy, positions, query, Stream } from "../contracts/message-store.stream.ts";
+import { opened } from "./store-on-disk.ts";
 
 const TOPICS = 8;
 

@@ -3,11 +3,11 @@
  * nothing beyond it, and keeps working. Runs on an in-memory disk that loses unsynced writes.
  */
 import { describe, expect, it } from "vitest";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { type FaultKind, SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { type FaultKind, SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.ts";
 
 const FOREVER = { ageMs: 1e12, bytes: 1e12 };
 

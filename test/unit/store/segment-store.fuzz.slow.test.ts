@@ -5,13 +5,13 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Random } from "../../../src/base/runtime/random.js";
-import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { sample } from "../../support/effort.js";
-import { MemoryMessageStore } from "../../support/memory-store.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { Random } from "../../../src/base/runtime/random.ts";
+import type { StoreMark, TopicSelection } from "../../../src/store/message-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { sample } from "../../support/effort.ts";
+import { MemoryMessageStore } from "../../support/memory-store.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   PUBLISHERS,
@@ -21,7 +21,7 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
+} from "../contracts/message-store.stream.ts";
 
 const TOPICS = 200;
 

@@ -1,11 +1,11 @@
 /** Tests the store on a file system that keeps only the synced names and bytes after a power loss, as POSIX allows. */
 import { expect, test } from "vitest";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
-import { SimFiles } from "../../sim/disks/sim-files.js";
-import { soundMount } from "../../sim/disks/sound-mount.js";
-import { Chance } from "../../sim/world/chance.js";
-import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.js";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.ts";
+import { SimFiles } from "../../sim/disks/sim-files.ts";
+import { soundMount } from "../../sim/disks/sound-mount.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.ts";
 
 function storeOn(files: SimFiles, chance: Chance): SegmentStore {
   return new SegmentStore({

@@ -1,8 +1,8 @@
 /** Tests replacing the store's messages with a snapshot while reads, writes and retention are in progress. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import type { SegmentStore } from "../../../src/store/segment-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { SegmentStore } from "../../../src/store/segment-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   policy,
@@ -10,8 +10,8 @@ import {
   type Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { filled, opened } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { filled, opened } from "./store-on-disk.ts";
 
 interface Snapshot {
   readonly stream: Stream;

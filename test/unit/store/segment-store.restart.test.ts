@@ -1,11 +1,11 @@
 /** Tests reopening the segment store: what it recovers, and how it reports damage. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import type { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, policy, readAll, show, topicOf } from "../contracts/message-store.stream.js";
-import { filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.js";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import type { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, policy, readAll, show, topicOf } from "../contracts/message-store.stream.ts";
+import { filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.ts";
 
 describe("a restart", () => {
   it("from any earlier checkpoint has exactly the messages up to that checkpoint", async () => {

@@ -1,7 +1,7 @@
 /** Tests which segments retention keeps, and which messages stay in the in-memory cache. */
 import { describe, expect, it } from "vitest";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -12,8 +12,8 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { filled, opened, segmentsOf } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { filled, opened, segmentsOf } from "./store-on-disk.ts";
 
 describe("retention", () => {
   it("drops whole segments, oldest first, but deletes no file while a snapshot is using the files", async () => {

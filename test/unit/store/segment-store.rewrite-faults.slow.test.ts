@@ -1,10 +1,10 @@
 /** Injects a fault at each disk call of a segment rewrite, which seals, compresses, merges and drops segments. */
 import { expect, it } from "vitest";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
-import { SimFiles, systemError } from "../../sim/disks/sim-files.js";
-import { soundMount } from "../../sim/disks/sound-mount.js";
-import { Chance } from "../../sim/world/chance.js";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.ts";
+import { SimFiles, systemError } from "../../sim/disks/sim-files.ts";
+import { soundMount } from "../../sim/disks/sound-mount.ts";
+import { Chance } from "../../sim/world/chance.ts";
 import {
   EMPTY_MARK,
   policy,
@@ -13,7 +13,7 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
+} from "../contracts/message-store.stream.ts";
 
 const DELETED = 2;
 

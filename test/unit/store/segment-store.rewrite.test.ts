@@ -1,8 +1,8 @@
 /** Tests rewriting segment files to free the space of removed messages, and which topics lose messages at the byte limit. */
 import { describe, expect, it } from "vitest";
-import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
-import type { SegmentStore } from "../../../src/store/segment-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
+import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.ts";
+import type { SegmentStore } from "../../../src/store/segment-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -12,8 +12,8 @@ import {
   Stream,
   show,
   topicOf,
-} from "../contracts/message-store.stream.js";
-import { opened, segmentsOf } from "./store-on-disk.js";
+} from "../contracts/message-store.stream.ts";
+import { opened, segmentsOf } from "./store-on-disk.ts";
 
 const [AUDIT, FLOOD, OTHER] = [1, 2, 3];
 const KILOBYTE = { payload: Buffer.alloc(1_000, 7) };

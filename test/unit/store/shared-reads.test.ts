@@ -1,10 +1,10 @@
 /** Tests that concurrent reads of a file are merged into fewer disk calls, and that each read still gets the right bytes. */
 
 import { describe, expect, test } from "vitest";
-import type { DiskFile } from "../../../common/disk.js";
-import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.js";
-import { SharedReads } from "../../../src/store/messages/segments/shared-reads.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import type { DiskFile } from "../../../common/disk.ts";
+import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.ts";
+import { SharedReads } from "../../../src/store/messages/segments/shared-reads.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 const KIB = 1024;
 

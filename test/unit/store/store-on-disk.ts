@@ -1,10 +1,10 @@
 /** Helpers that open an empty or filled segment store on an in-memory disk. */
 import { afterEach, expect } from "vitest";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import type { SegmentStoreOptions } from "../../../src/store/segment-parts.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { SimulatedDisk } from "../../support/simulated-disk.js";
-import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.js";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import type { SegmentStoreOptions } from "../../../src/store/segment-parts.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { SimulatedDisk } from "../../support/simulated-disk.ts";
+import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.ts";
 
 const open: SegmentStore[] = [];
 

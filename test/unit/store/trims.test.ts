@@ -1,8 +1,8 @@
 /** Tests the stored format of the trims file, which records what retention has removed. */
 import { crc32 } from "node:zlib";
 import { expect, test } from "vitest";
-import { decodeTrims, encodeTrims, type Trims } from "../../../src/store/messages/format/trims.js";
-import { readGolden } from "../golden/read-golden.js";
+import { decodeTrims, encodeTrims, type Trims } from "../../../src/store/messages/format/trims.ts";
+import { readGolden } from "../golden/read-golden.ts";
 
 const PATH = "messages/trims";
 const TRIMS: Trims = {

@@ -5,14 +5,14 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { StoreMark } from "../../../src/store/message-store.js";
-import { SegmentStore } from "../../../src/store/segment-store.js";
-import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
-import { SimFiles } from "../../sim/disks/sim-files.js";
-import { soundMount } from "../../sim/disks/sound-mount.js";
-import { Chance } from "../../sim/world/chance.js";
-import { sample } from "../../support/effort.js";
-import { EMPTY_MARK, policy, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
+import type { StoreMark } from "../../../src/store/message-store.ts";
+import { SegmentStore } from "../../../src/store/segment-store.ts";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.ts";
+import { SimFiles } from "../../sim/disks/sim-files.ts";
+import { soundMount } from "../../sim/disks/sound-mount.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { sample } from "../../support/effort.ts";
+import { EMPTY_MARK, policy, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.ts";
 
 const DIR = "/d";
 

@@ -1,7 +1,7 @@
 /** Compares `SmallSet` with a `Set`, including deletions during iteration. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { SmallSet } from "../../../src/base/topic-names/small-set.js";
+import { SmallSet } from "../../../src/base/topic-names/small-set.ts";
 
 test("after any adds and deletes, a SmallSet has the same values and order as a Set", () => {
   const step = fc.record({ value: fc.nat(4), remove: fc.boolean() });

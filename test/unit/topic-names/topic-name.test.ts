@@ -1,13 +1,13 @@
 /** Tests topic names and filters, using the MQTT standard's examples where it has them. */
 import { describe, expect, test } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.ts";
 import {
   filterMatches,
   isShareName,
   isTopicFilter,
   isTopicName,
   isWildcard,
-} from "../../../src/base/topic-names/topic-name.js";
+} from "../../../src/base/topic-names/topic-name.ts";
 
 const LONGEST = "x".repeat(limits.topicBytesMax);
 const DEEPEST = "/".repeat(limits.topicLevelsMax - 1);

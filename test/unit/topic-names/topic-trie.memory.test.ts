@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
-import { heapBytes } from "../../support/garbage.js";
+import { TopicTrie } from "../../../src/base/topic-names/topic-trie.ts";
+import { heapBytes } from "../../support/garbage.ts";
 
 describe("a filter in the trie", () => {
   const COUNT = 50_000;

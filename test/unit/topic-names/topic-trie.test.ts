@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
-import { seededRandom } from "../../support/seeded-random.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../../src/base/topic-names/topic-trie.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
 
 // A small alphabet, so that filters and names often match. It includes an empty level and `$`.
 const level = fc.constantFrom("a", "b", "", "$a", "ab");

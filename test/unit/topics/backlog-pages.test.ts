@@ -1,6 +1,6 @@
 /** Tests catch-up reads for persistent sessions, which may leave out the QoS 0 messages from while a session was offline. */
 import { expect, it } from "vitest";
-import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { Bench, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 class SessionSink extends RecordingSink {
   readonly backlogThrough: number;

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { BoundedCaches } from "../../../src/topics/bounded-caches.js";
+import { BoundedCaches } from "../../../src/topics/bounded-caches.ts";
 
 it("caches that together exceed their limit are all discarded, and then fill again", () => {
   const caches = new BoundedCaches<object, string>(100);

@@ -1,6 +1,6 @@
 /** Tests how lagging subscribers catch up, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test, vi } from "vitest";
-import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 describe("a subscriber that catches up from the store", () => {
   test("gets the stored messages after its position, and then continues with live ones", async () => {

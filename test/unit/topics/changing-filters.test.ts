@@ -1,6 +1,6 @@
 /** Tests that when a subscriber changes its filters, each message is matched against the filters in effect when it was published. */
 import { describe, expect, test } from "vitest";
-import { Bench, filterSet, subscribe } from "./fan-out-bench.js";
+import { Bench, filterSet, subscribe } from "./fan-out-bench.ts";
 
 test("a live subscriber's filter change applies only to messages that are published after it", () => {
   const bench = new Bench();

@@ -1,10 +1,10 @@
 /** Tests that a filter set that was derived through many changes behaves like one that is built from scratch. */
 import { expect, test } from "vitest";
-import { seededRandom } from "../../../load/lib/support.js";
-import { partsOf } from "../../../src/topics/filter.js";
-import { type Filter, FilterSet } from "../../../src/topics/filter-set.js";
-import { sample } from "../../support/effort.js";
-import { Bench, RecordingSink } from "./fan-out-bench.js";
+import { seededRandom } from "../../../load/lib/support.ts";
+import { partsOf } from "../../../src/topics/filter.ts";
+import { type Filter, FilterSet } from "../../../src/topics/filter-set.ts";
+import { sample } from "../../support/effort.ts";
+import { Bench, RecordingSink } from "./fan-out-bench.ts";
 
 const OWN = 7;
 const TOPICS = ["a", "b", "$x"].flatMap((first) => Array.from({ length: 4 }, (_, at) => `${first}/${at}`));

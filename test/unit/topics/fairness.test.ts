@@ -1,6 +1,6 @@
 /** Tests that lagging subscribers catch up in short time slices, so that live subscribers get their messages meanwhile. */
 import { expect, test } from "vitest";
-import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { Bench, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 /** The number of lagging subscribers. At a millisecond each, serving them all takes longer than one event loop turn may. */
 const RETURNING = 500;

@@ -1,18 +1,18 @@
 /** A node's fan-out for tests: the real topic brokers on top of fake topics, a fake store and a manual clock. */
 
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
-import { FilterSet } from "../../../src/topics/filter-set.js";
-import { type FanoutLimits, TopicBrokers } from "../../../src/topics/registry.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.ts";
+import { FilterSet } from "../../../src/topics/filter-set.ts";
+import { type FanoutLimits, TopicBrokers } from "../../../src/topics/registry.ts";
 import type {
   BatchEncoder,
   DeliveryBatch,
   SubscribeRequest,
   SubscriberSink,
   Subscription,
-} from "../../../src/topics/subscriber.js";
-import { ArrayMessageStore } from "../../support/array-message-store.js";
-import { ManualClock } from "../../support/manual-clock.js";
+} from "../../../src/topics/subscriber.ts";
+import { ArrayMessageStore } from "../../support/array-message-store.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 export const ROOMY: FanoutLimits = {
   flushBytesMax: 1_000_000,

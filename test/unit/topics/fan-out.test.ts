@@ -1,7 +1,7 @@
 /** Tests the guarantees for live subscribers, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test } from "vitest";
-import { FEW_READERS } from "../../../src/topics/topic-broker.js";
-import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { FEW_READERS } from "../../../src/topics/topic-broker.ts";
+import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 /** Adds enough subscribers for the topic's flushes to be delayed under load, and returns one of them. */
 function crowd(bench: Bench, filter: string): RecordingSink {

@@ -1,6 +1,6 @@
 /** Tests that fan-out memory stays within the node's limit with many filters and topics, and that every subscriber is served. */
 import { expect, it } from "vitest";
-import { Bench, filterSet, RecordingSink } from "./fan-out-bench.js";
+import { Bench, filterSet, RecordingSink } from "./fan-out-bench.ts";
 
 const TOTAL_BYTES = 100_000;
 const CARS = Array.from({ length: 500 }, (_, index) => `cars/${index}`);

@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { type Filter, FilterSet } from "../../../src/topics/filter-set.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
+import { type Filter, FilterSet } from "../../../src/topics/filter-set.ts";
 
 type Pair = readonly [filter: string, qos: 0 | 1 | 2, more?: Partial<Filter>];
 

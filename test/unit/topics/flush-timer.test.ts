@@ -1,7 +1,7 @@
 /** Tests the flush policy on a manual clock: how long each flush waits. */
 import { describe, expect, test } from "vitest";
-import { FlushTimer } from "../../../src/topics/flush-timer.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { FlushTimer } from "../../../src/topics/flush-timer.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 /** Builds a flush timer whose flushes take `costMs` each. `turns` records when each one ended. */
 function script(costMs: number) {

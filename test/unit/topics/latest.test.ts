@@ -1,10 +1,10 @@
 /** Tests latest-value delivery: what a subscriber gets, when it gets it, and how much work that takes. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { SubscribeRequest } from "../../../src/topics/subscriber.js";
-import { sample } from "../../support/effort.js";
-import { Bench, CountingEncoder, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { SubscribeRequest } from "../../../src/topics/subscriber.ts";
+import { sample } from "../../support/effort.ts";
+import { Bench, CountingEncoder, filterSet, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 const ALL = Number.POSITIVE_INFINITY;
 const cars = (count: number): string[] => Array.from({ length: count }, (_, index) => `cars/${index}`);

@@ -8,12 +8,12 @@
  */
 
 import { expect, test } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { FilterSet } from "../../../src/topics/filter-set.js";
-import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
-import { sample } from "../../support/effort.js";
-import { seededRandom } from "../../support/seeded-random.js";
-import { Bench, CountingEncoder, filterSet } from "./fan-out-bench.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import type { FilterSet } from "../../../src/topics/filter-set.ts";
+import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.ts";
+import { sample } from "../../support/effort.ts";
+import { seededRandom } from "../../support/seeded-random.ts";
+import { Bench, CountingEncoder, filterSet } from "./fan-out-bench.ts";
 
 const SEEDS = sample(100, 400);
 const STEPS = 90;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { BatchCache, RecentBatches } from "../../../src/topics/recent-batches.js";
-import { DeliveryBatch } from "../../../src/topics/subscriber.js";
-import { collect } from "../../support/garbage.js";
-import { Bench, CountingEncoder, filterSet, RecordingSink } from "./fan-out-bench.js";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { BatchCache, RecentBatches } from "../../../src/topics/recent-batches.ts";
+import { DeliveryBatch } from "../../../src/topics/subscriber.ts";
+import { collect } from "../../support/garbage.ts";
+import { Bench, CountingEncoder, filterSet, RecordingSink } from "./fan-out-bench.ts";
 
 const ALL = filterSet("#");
 

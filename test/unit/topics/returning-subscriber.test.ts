@@ -1,9 +1,9 @@
 /** Tests that a subscriber with many filters can leave and return without work for each filter. */
 import { afterEach, expect, it, vi } from "vitest";
-import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
-import type { FilterSet } from "../../../src/topics/filter-set.js";
-import { TopicOrder } from "../../../src/topics/topic-order.js";
-import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { TopicTrie } from "../../../src/base/topic-names/topic-trie.ts";
+import type { FilterSet } from "../../../src/topics/filter-set.ts";
+import { TopicOrder } from "../../../src/topics/topic-order.ts";
+import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

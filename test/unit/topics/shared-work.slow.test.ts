@@ -1,6 +1,6 @@
 /** Tests that subscribers share work, however many or slow they are: a batch is encoded once per format, and a page is read once. */
 import { describe, expect, test } from "vitest";
-import { Bench, CountingEncoder, RecordingSink, subscribe } from "./fan-out-bench.js";
+import { Bench, CountingEncoder, RecordingSink, subscribe } from "./fan-out-bench.ts";
 
 describe("subscribers share work", () => {
   /** A sink that uses the batch's bytes. */

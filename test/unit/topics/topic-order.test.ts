@@ -1,8 +1,8 @@
 /** Tests that the sorted index of topic names finds the same matches as a scan of all names, with few comparisons. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.js";
-import { TopicOrder } from "../../../src/topics/topic-order.js";
+import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.ts";
+import { TopicOrder } from "../../../src/topics/topic-order.ts";
 
 /** Levels that sort just before and after the separator, and one that is a prefix of another. */
 const level = fc.constantFrom("a", "b", "ab", "a!", "a0", "", "ø", "$a");

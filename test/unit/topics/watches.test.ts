@@ -1,12 +1,12 @@
 /** Tests what watches cost: the work for a change, the shared encoding, and the memory of a client that reads nothing. */
 import { expect, it, vi } from "vitest";
-import { WatchedValues } from "../../../clients/js/src/watching/watched-values.js";
-import type { WatchPage } from "../../../src/services/watches/watch-round.js";
-import { Watches } from "../../../src/services/watches/watches.js";
-import { filterSetOf } from "../../../src/topics/filter-set.js";
-import { FakeBroker } from "../../support/fake-broker.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { WatchedValues } from "../../../clients/js/src/watching/watched-values.ts";
+import type { WatchPage } from "../../../src/services/watches/watch-round.ts";
+import { Watches } from "../../../src/services/watches/watches.ts";
+import { filterSetOf } from "../../../src/topics/filter-set.ts";
+import { FakeBroker } from "../../support/fake-broker.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
 
 function setUp(values: number, heldBytesMax = 1e9) {
   const clock = new ManualClock();

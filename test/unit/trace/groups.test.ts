@@ -1,10 +1,10 @@
 /** Tests that a trace says why a shared subscription has not delivered a message. */
 import { expect, it } from "vitest";
-import { traceShared } from "../../../src/services/trace/shared-trace.js";
-import { type TraceSource, wordingOf } from "../../../src/services/trace/verdict.js";
-import { World } from "../groups/world.js";
-import { close, open, subscribe } from "../state-machine/session-script.js";
-import { brief, Stage } from "./stage.js";
+import { traceShared } from "../../../src/services/trace/shared-trace.ts";
+import { type TraceSource, wordingOf } from "../../../src/services/trace/verdict.ts";
+import { World } from "../groups/world.ts";
+import { close, open, subscribe } from "../state-machine/session-script.ts";
+import { brief, Stage } from "./stage.ts";
 
 /** Returns the state, the explanation and the remedy of the message with this payload, as one text. */
 function traced(world: World, payload: string): string {

@@ -1,10 +1,10 @@
 /** Tests which messages a client's report blames for a recorded drop. */
 import { expect, it } from "vitest";
-import { clientMessages } from "../../../src/services/overview/clients/messages.js";
-import { type Drop, dropAt, gapBetween } from "../../../src/state-machine/drops.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { close, open, progress, subscribe } from "../state-machine/session-script.js";
-import { Stage } from "./stage.js";
+import { clientMessages } from "../../../src/services/overview/clients/messages.ts";
+import { type Drop, dropAt, gapBetween } from "../../../src/state-machine/drops.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { close, open, progress, subscribe } from "../state-machine/session-script.ts";
+import { Stage } from "./stage.ts";
 
 /** Returns the report's rows for a device that had a command and three chunks pending, of which only the command is stored. */
 async function rowsAfter(drop: Drop) {

@@ -1,13 +1,13 @@
 /** Tests what a trace derives from sessions and shared subscriptions, and the limits on what it records. */
 
 import { describe, expect, it, vi } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
-import { traceShared } from "../../../src/services/trace/shared-trace.js";
-import { deliveriesTo } from "../../../src/services/trace/trace.js";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.js";
-import { dropAt, gapBetween } from "../../../src/state-machine/drops.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { Sessions } from "../../../src/state-machine/sessions/sessions.js";
+import { limits } from "../../../src/base/limits/limits.ts";
+import { traceShared } from "../../../src/services/trace/shared-trace.ts";
+import { deliveriesTo } from "../../../src/services/trace/trace.ts";
+import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { dropAt, gapBetween } from "../../../src/state-machine/drops.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { Sessions } from "../../../src/state-machine/sessions/sessions.ts";
 import {
   close,
   open,
@@ -16,8 +16,8 @@ import {
   subscribe,
   TICK,
   unsubscribe,
-} from "../state-machine/session-script.js";
-import { brief, Stage } from "./stage.js";
+} from "../state-machine/session-script.ts";
+import { brief, Stage } from "./stage.ts";
 
 /** Returns a state in which the client "d" has session 1, and is subscribed to the topic "a". */
 function subscribed(clusterVersion?: number): Stage {

@@ -1,14 +1,14 @@
 /** A state machine with the commands that trace tests need, and traces that read it. */
-import { traceClient } from "../../../src/services/trace/client-trace.js";
-import type { TraceSource, Verdict } from "../../../src/services/trace/verdict.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
+import { traceClient } from "../../../src/services/trace/client-trace.ts";
+import type { TraceSource, Verdict } from "../../../src/services/trace/verdict.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
 import {
   createMessage,
   type OutgoingMessage,
   type StoredMessage,
-} from "../../../src/state-machine/message.js";
-import { appended, Driver } from "../state-machine/driver.js";
+} from "../../../src/state-machine/message.ts";
+import { appended, Driver } from "../state-machine/driver.ts";
 
 /** These tests have no message store, so no events under `$clients/` are found. */
 const NO_MESSAGES = {

@@ -1,8 +1,8 @@
 /** Tests what traces say about shared subscriptions that have ended, and about messages from before they were recorded. */
 import { expect, it } from "vitest";
-import { RecordingStart } from "../../../src/state-machine/stream/recording-start.js";
-import { close, open, subscribe } from "../state-machine/session-script.js";
-import { Stage } from "./stage.js";
+import { RecordingStart } from "../../../src/state-machine/stream/recording-start.ts";
+import { close, open, subscribe } from "../state-machine/session-script.ts";
+import { Stage } from "./stage.ts";
 
 it("a discarded backlog is unknown only where a later session may have joined a shared subscription", async () => {
   const stage = new Stage();

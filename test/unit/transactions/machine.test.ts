@@ -1,19 +1,19 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import {
   type Command,
   immediateWrite,
   type TransactionCommand,
   type TransactionCondition,
   type Write,
-} from "../../../src/state-machine/command.js";
-import type { MachineOptions } from "../../../src/state-machine/machine.js";
-import { delayedCounts } from "../../support/counts.js";
-import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
-import { inCurrentFormat } from "../golden/compare.js";
-import { readGolden } from "../golden/read-golden.js";
-import { appended, Driver, START_MS, story } from "../state-machine/driver.js";
+} from "../../../src/state-machine/command.ts";
+import type { MachineOptions } from "../../../src/state-machine/machine.ts";
+import { delayedCounts } from "../../support/counts.ts";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
+import { inCurrentFormat } from "../golden/compare.ts";
+import { readGolden } from "../golden/read-golden.ts";
+import { appended, Driver, START_MS, story } from "../state-machine/driver.ts";
 
 const set = (topic: string, text: string, seconds: number | null = null, patchedBytesMax = 0): Write =>
   immediateWrite(publishOf(topic, text, {}, { retain: true }), seconds, patchedBytesMax);

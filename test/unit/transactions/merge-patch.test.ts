@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { JsonFault, mergePatch, readPatch } from "../../../src/state-machine/transactions/merge-patch.js";
+import { JsonFault, mergePatch, readPatch } from "../../../src/state-machine/transactions/merge-patch.ts";
 
 const merge = (document: string | undefined, patch: string): string =>
   mergePatch(document === undefined ? undefined : Buffer.from(document), readPatch(Buffer.from(patch)));

@@ -4,9 +4,9 @@ import type { FastifyRequest } from "fastify";
 import type { Jangada, MessageRecord } from "jangada";
 import { expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import type { MessageRecord as FollowedRecord } from "../../../clients/js/src/follow-stream.js";
-import { streamTopics } from "../../../src/embed/fastify/plugin.js";
-import { type StreamOptions, sendStream, streamResponse } from "../../../src/embed/streams/streams.js";
+import type { MessageRecord as FollowedRecord } from "../../../clients/js/src/follow-stream.ts";
+import { streamTopics } from "../../../src/embed/fastify/plugin.ts";
+import { type StreamOptions, sendStream, streamResponse } from "../../../src/embed/streams/streams.ts";
 
 const client = {} as Jangada;
 const request = {} as Request;

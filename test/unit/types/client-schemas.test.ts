@@ -11,7 +11,7 @@ import {
   type Schema,
   type Subscription,
   type TopicMessage,
-} from "../../../clients/js/src/index.js";
+} from "../../../clients/js/src/index.ts";
 
 const client = new Jangada("http://127.0.0.1:1");
 const job = {} as Job;

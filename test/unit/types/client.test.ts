@@ -14,7 +14,7 @@ import {
   type TicketSource,
   type Topic,
   type TopicMessage,
-} from "../../../clients/js/src/index.js";
+} from "../../../clients/js/src/index.ts";
 
 const client = new Jangada("http://127.0.0.1:1");
 

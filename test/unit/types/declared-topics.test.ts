@@ -12,13 +12,13 @@ import {
   type TopicMessage,
   type WatchedValues,
   Watcher,
-} from "../../../clients/js/src/index.js";
-import type { FiltersOf } from "../../../clients/js/src/messages/declared-types.js";
+} from "../../../clients/js/src/index.ts";
+import type { FiltersOf } from "../../../clients/js/src/messages/declared-types.ts";
 import type {
   useMessages as UseMessages,
   useRetained as UseRetained,
-} from "../../../clients/js/src/react.js";
-import type { startBroker as StartBroker } from "../../../src/embed/server.js";
+} from "../../../clients/js/src/react.ts";
+import type { startBroker as StartBroker } from "../../../src/embed/server.ts";
 
 declare const useMessages: typeof UseMessages;
 declare const useRetained: typeof UseRetained;

@@ -1,6 +1,6 @@
 /** Tests webhook URLs and secrets: how they are stored, and how they are masked in listings. */
 import { expect, it } from "vitest";
-import { describeDestination, makeDestination, urlOf } from "../../../src/protocols/webhook/destination.js";
+import { describeDestination, makeDestination, urlOf } from "../../../src/protocols/webhook/destination.ts";
 
 const make = (url: string, before = "") => makeDestination({ url, body: "record" }, before);
 

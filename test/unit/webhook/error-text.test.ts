@@ -1,9 +1,9 @@
 /** Tests what a webhook's error quotes from the response, and that it quotes no secret. */
 import { expect, it } from "vitest";
-import { makeDestination, readDestination } from "../../../src/protocols/webhook/destination.js";
-import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
-import { type Call, receiver } from "../../support/endpoints.js";
-import { testSender } from "./support.js";
+import { makeDestination, readDestination } from "../../../src/protocols/webhook/destination.ts";
+import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.ts";
+import { type Call, receiver } from "../../support/endpoints.ts";
+import { testSender } from "./support.ts";
 
 const REASON = "the endpoint answered 422 Unprocessable Entity";
 

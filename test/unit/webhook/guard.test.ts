@@ -1,12 +1,12 @@
 /** Tests the guard against requests to internal addresses (SSRF). DNS and dialling are faked, so no such address can be reached. */
 import { Socket } from "node:net";
 import { describe, expect, it, vi } from "vitest";
-import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import { checkDestination } from "../../../src/protocols/dial/addresses.js";
-import { createGuard } from "../../../src/protocols/dial/guard.js";
-import { receiver } from "../../support/endpoints.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { testSender } from "./support.js";
+import { ADDRESS_CLASSES } from "../../../src/config/networks.ts";
+import { checkDestination } from "../../../src/protocols/dial/addresses.ts";
+import { createGuard } from "../../../src/protocols/dial/guard.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { testSender } from "./support.ts";
 
 const NEVER = "link-local or cloud metadata";
 const guard = createGuard(ADDRESS_CLASSES);

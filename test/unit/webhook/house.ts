@@ -1,15 +1,15 @@
 /** A node with alarm rules and a webhook to a mock notification service, on a manual clock. */
-import type { PresetName } from "../../../common/notification-presets.js";
-import { replaceConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.js";
-import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
-import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
-import { requestOf } from "../../../src/protocols/webhook/request.js";
-import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { serviceModel } from "../../support/notification-services.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { Node } from "../consumers/played-node.js";
+import type { PresetName } from "../../../common/notification-presets.ts";
+import { replaceConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.ts";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
+import { propertyHeaders } from "../../../src/protocols/http/message/properties.ts";
+import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.ts";
+import { requestOf } from "../../../src/protocols/webhook/request.ts";
+import type { Push, PushOutcome } from "../../../src/services/consumers/sender.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { serviceModel } from "../../support/notification-services.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { Node } from "../consumers/played-node.ts";
 
 export const rule = (name: string, when = "= 1", forMs = 0): Command => ({
   kind: "set-alarm",

@@ -1,10 +1,10 @@
 /** Tests alarm notifications from the state machine to a mock service, on a manual clock. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.js";
-import { patchConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.js";
-import { serviceModel } from "../../support/notification-services.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { house, readings, rule } from "./house.js";
+import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { patchConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.ts";
+import { serviceModel } from "../../support/notification-services.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { house, readings, rule } from "./house.ts";
 
 const LEAK = "leak: leak/cellar is 1.";
 

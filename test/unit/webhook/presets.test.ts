@@ -1,15 +1,15 @@
 /** Tests notification service URLs in the forms that people paste. They are only parsed, never requested. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../common/notification-presets.js";
+import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../common/notification-presets.ts";
 import {
   describeDestination,
   type GivenDestination,
   makeDestination,
   urlOf,
-} from "../../../src/protocols/webhook/destination.js";
-import { telegramChat } from "../../../src/protocols/webhook/preset-address.js";
-import { receiver } from "../../support/endpoints.js";
-import { testSender } from "./support.js";
+} from "../../../src/protocols/webhook/destination.ts";
+import { telegramChat } from "../../../src/protocols/webhook/preset-address.ts";
+import { receiver } from "../../support/endpoints.ts";
+import { testSender } from "./support.ts";
 
 const DISCORD = "https://discord.com/api/v10/webhooks/1/sesame";
 const TELEGRAM = "https://api.telegram.org/bot1:sesame/sendMessage";

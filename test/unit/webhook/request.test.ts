@@ -1,10 +1,10 @@
 /** Tests the request that a webhook receiver gets, verified with the Standard Webhooks library. */
 import { expect, it } from "vitest";
-import { makeDestination, rotateSecret } from "../../../src/protocols/webhook/destination.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
-import { isSigned, receiver } from "../../support/endpoints.js";
-import { ManualClock } from "../../support/manual-clock.js";
-import { MESSAGE, testSender } from "./support.js";
+import { makeDestination, rotateSecret } from "../../../src/protocols/webhook/destination.ts";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.ts";
+import { isSigned, receiver } from "../../support/endpoints.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { MESSAGE, testSender } from "./support.ts";
 
 it("a request is signed, and its webhook-id is the same for retries but unique per message and consumer", async () => {
   const { url, port, calls } = await receiver();

@@ -1,17 +1,17 @@
 /** A webhook sender with a fake resolver and dialer. Whatever address it is given, it connects only to 127.0.0.1. */
 import { onTestFinished } from "vitest";
-import { systemClock } from "../../../src/base/runtime/clock.js";
-import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import { systemDial } from "../../../src/protocols/dial/connect.js";
-import { createGuard } from "../../../src/protocols/dial/guard.js";
-import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
-import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { makeDestination } from "../../../src/protocols/webhook/destination.js";
-import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
-import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
-import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { Calendar } from "../../../src/state-machine/stream/calendar.js";
+import { systemClock } from "../../../src/base/runtime/clock.ts";
+import { ADDRESS_CLASSES } from "../../../src/config/networks.ts";
+import { systemDial } from "../../../src/protocols/dial/connect.ts";
+import { createGuard } from "../../../src/protocols/dial/guard.ts";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
+import { propertyHeaders } from "../../../src/protocols/http/message/properties.ts";
+import { SocketBudget } from "../../../src/protocols/socket-budget.ts";
+import { makeDestination } from "../../../src/protocols/webhook/destination.ts";
+import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.ts";
+import type { Push, PushOutcome } from "../../../src/services/consumers/sender.ts";
+import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { Calendar } from "../../../src/state-machine/stream/calendar.ts";
 
 export const MESSAGE: StoredMessage = {
   ...{ position: 7, offset: 3, topic: { id: 1, name: "orders/1" }, timestampMs: 1_234 },

@@ -1,14 +1,14 @@
 /** Tests that a notification is true when it is read: its age, flapping, and rejected credentials. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.js";
-import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
-import { StalledConsumers } from "../../../src/services/overview/health/stalled-consumers.js";
-import type { Command } from "../../../src/state-machine/command.js";
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import { Chance } from "../../sim/world/chance.js";
-import { serviceModel } from "../../support/notification-services.js";
-import { publishOf } from "../commands/arbitrary-command.js";
-import { house, readings, rule } from "./house.js";
+import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.ts";
+import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.ts";
+import { StalledConsumers } from "../../../src/services/overview/health/stalled-consumers.ts";
+import type { Command } from "../../../src/state-machine/command.ts";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.ts";
+import { Chance } from "../../sim/world/chance.ts";
+import { serviceModel } from "../../support/notification-services.ts";
+import { publishOf } from "../commands/arbitrary-command.ts";
+import { house, readings, rule } from "./house.ts";
 
 const DAY_MS = 86_400_000;
 const FLAPPING = "This rule is flapping: a clear is sent only once it has lasted 20 minutes";

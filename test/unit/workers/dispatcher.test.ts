@@ -2,11 +2,11 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Dispatcher, type DispatchTarget } from "../../../src/node/workers/dispatcher.js";
-import type { Borrower } from "../../../src/node/workers/loan.js";
-import { eventually } from "../../support/eventually.js";
-import { ManualClock } from "../../support/manual-clock.js";
+import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import { Dispatcher, type DispatchTarget } from "../../../src/node/workers/dispatcher.ts";
+import type { Borrower } from "../../../src/node/workers/loan.ts";
+import { eventually } from "../../support/eventually.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 
 class PlayedWorker implements DispatchTarget, Borrower {
   isServing = true;

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
-import { dialNode, PrivatePort } from "../../../src/node/workers/private-port.js";
+import { dialNode, PrivatePort } from "../../../src/node/workers/private-port.ts";
 
 it("the private port accepts only connections with its secret, and loses no data after the handshake", async () => {
   const taken: unknown[] = [];

@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
-import { cpuQuota } from "../../../src/base/runtime/cgroups.js";
-import { defaultConfig, loadConfig } from "../../../src/config/config.js";
+import { cpuQuota } from "../../../src/base/runtime/cgroups.ts";
+import { defaultConfig, loadConfig } from "../../../src/config/config.ts";
 import {
   autoWorkers,
   heapFlags,
   inheritedFlags,
   ownMemory,
   workerConfig,
-} from "../../../src/node/workers/sizing.js";
+} from "../../../src/node/workers/sizing.ts";
 
 const MIB = 1024 ** 2;
 

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { createLogger } from "../../../src/base/runtime/logger.js";
-import { defaultConfig } from "../../../src/config/config.js";
-import { Workers } from "../../../src/node/workers/workers.js";
-import { eventually } from "../../support/eventually.js";
+import { createLogger } from "../../../src/base/runtime/logger.ts";
+import { defaultConfig } from "../../../src/config/config.ts";
+import { Workers } from "../../../src/node/workers/workers.ts";
+import { eventually } from "../../support/eventually.ts";
 
 /** `onStart` is the code that the script runs on the node's "start" message. It ignores all other messages. */
 function workersThat(onStart: string, obstacle: string | null = null) {

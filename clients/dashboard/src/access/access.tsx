@@ -4,19 +4,19 @@
  */
 import type { Identity } from "@jangada/client";
 import { Fragment, type VNode } from "preact";
-import { jangada } from "../api.js";
-import { Field, Form, type Values } from "../form.js";
-import { Prose } from "../prose.js";
-import { ACCESS_PARTS, type AccessPart, hashOf } from "../route.js";
-import { access } from "./api.js";
-import { Grants } from "./grants.js";
-import { Issuers } from "./issuers.js";
-import { UserLimits } from "./limits.js";
-import { Tags } from "./parts.js";
-import { OwnPassword, ownPassword } from "./passwords.js";
-import { Revocations } from "./revocations.js";
-import { Users } from "./users.js";
-import { Why } from "./why.js";
+import { jangada } from "../api.ts";
+import { Field, Form, type Values } from "../form.tsx";
+import { Prose } from "../prose.tsx";
+import { ACCESS_PARTS, type AccessPart, hashOf } from "../route.ts";
+import { access } from "./api.ts";
+import { Grants } from "./grants.tsx";
+import { Issuers } from "./issuers.tsx";
+import { UserLimits } from "./limits.tsx";
+import { Tags } from "./parts.tsx";
+import { OwnPassword, ownPassword } from "./passwords.tsx";
+import { Revocations } from "./revocations.tsx";
+import { Users } from "./users.tsx";
+import { Why } from "./why.tsx";
 
 const PARTS: Readonly<
   Record<AccessPart, { title: string; Part: (props: { readonly me: string | null }) => VNode }>

@@ -1,16 +1,16 @@
 /** The form that adds a device, and the dialog with the settings to paste into it. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { copy } from "../commands.js";
-import { Dialog, FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import { messageOf } from "../use-polled.js";
-import { type AddedDevice, addDevice } from "./device-api.js";
-import { DeviceRetention } from "./device-retention.js";
-import { DEVICE_TYPES, type DeviceType, grantsOf } from "./device-types.js";
-import { Tags } from "./parts.js";
+import { copy } from "../commands.tsx";
+import { Dialog, FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import { messageOf } from "../use-polled.ts";
+import { type AddedDevice, addDevice } from "./device-api.ts";
+import { DeviceRetention } from "./device-retention.tsx";
+import { DEVICE_TYPES, type DeviceType, grantsOf } from "./device-types.ts";
+import { Tags } from "./parts.tsx";
 
 const TITLE = "Add a device";
 

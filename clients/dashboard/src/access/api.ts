@@ -1,7 +1,7 @@
 /** A typed client for the node's `/access` routes. */
-import type * as Api from "../../../js/src/wire.js";
-import { request } from "../api.js";
-import { unlessGone } from "../unchanged.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { request } from "../api.ts";
+import { unlessGone } from "../unchanged.ts";
 
 export type User = Api.User;
 

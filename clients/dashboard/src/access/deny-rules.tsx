@@ -1,13 +1,13 @@
 /** The table of all deny rules, with the form that adds one. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
-import type { Values } from "../form.js";
-import { usePolled } from "../use-polled.js";
-import { access, type DenyRule } from "./api.js";
-import { isFound, PagedGrid, useChanges, WHOLE_LIST_MS } from "./parts.js";
-import { keyOfRule, RULE_COLUMNS, RuleFields, ruleIn, Warnings } from "./rule-parts.js";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { FormButton } from "../dialog.tsx";
+import type { Values } from "../form.tsx";
+import { usePolled } from "../use-polled.ts";
+import { access, type DenyRule } from "./api.ts";
+import { isFound, PagedGrid, useChanges, WHOLE_LIST_MS } from "./parts.tsx";
+import { keyOfRule, RULE_COLUMNS, RuleFields, ruleIn, Warnings } from "./rule-parts.tsx";
 
 /** Shows the deny rules whose user, group or filter contains `search`. */
 export function DenyRules({ search }: { readonly search: string }): VNode {

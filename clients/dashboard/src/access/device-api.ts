@@ -1,9 +1,9 @@
 /** The requests that add a device: its grants and its user. */
 
-import { HOME, node } from "../api.js";
-import { isLoopback, mqttAddressOf } from "../command-lines.js";
-import { access } from "./api.js";
-import { type DeviceType, grantsOf } from "./device-types.js";
+import { HOME, node } from "../api.ts";
+import { isLoopback, mqttAddressOf } from "../command-lines.ts";
+import { access } from "./api.ts";
+import { type DeviceType, grantsOf } from "./device-types.ts";
 
 /** Matches a name that is valid both as a user name and as one level of a topic. */
 const NAME = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;

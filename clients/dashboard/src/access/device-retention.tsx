@@ -1,11 +1,11 @@
 /** Tells the user who adds a device that the node limits the age or the number of its readings, and offers a rule. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import type { RetentionReason } from "../../../js/src/wire.js";
-import { read } from "../api.js";
-import { RuleButton } from "../retention/rule-dialog.js";
-import { describeRetention } from "../retention.js";
-import { usePolled } from "../use-polled.js";
+import type { RetentionReason } from "../../../js/src/wire.ts";
+import { read } from "../api.ts";
+import { RuleButton } from "../retention/rule-dialog.tsx";
+import { describeRetention } from "../retention.tsx";
+import { usePolled } from "../use-polled.ts";
 
 const POLL_INTERVAL_MS = 5_000;
 

@@ -1,5 +1,5 @@
 /** The types of device that the dashboard can add. A test keeps their grants equal to those of docs/devices/home.md. */
-import type { MqttAddress } from "../command-lines.js";
+import type { MqttAddress } from "../command-lines.ts";
 
 type DeviceGrant = readonly [permissions: "read" | "write" | "read,write", filter: string];
 

@@ -1,14 +1,14 @@
 /** The tables of all grants and deny rules, and the dialog that lists those that apply to one user. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { ConfirmButton } from "../confirm-button.js";
-import { Dialog, FormButton } from "../dialog.js";
-import type { Values } from "../form.js";
-import { usePolled } from "../use-polled.js";
-import { access, type Grant, type User } from "./api.js";
-import { DenyRules } from "./deny-rules.js";
-import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
-import { keyOfRule, RULE_COLUMNS, RuleFields, RuleTable, ruleIn, Warnings } from "./rule-parts.js";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { Dialog, FormButton } from "../dialog.tsx";
+import type { Values } from "../form.tsx";
+import { usePolled } from "../use-polled.ts";
+import { access, type Grant, type User } from "./api.ts";
+import { DenyRules } from "./deny-rules.tsx";
+import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.tsx";
+import { keyOfRule, RULE_COLUMNS, RuleFields, RuleTable, ruleIn, Warnings } from "./rule-parts.tsx";
 
 export function Grants(): VNode {
   const [search, setSearch] = useState("");

@@ -1,18 +1,18 @@
 /** The table and form for managing the JWT issuers whose tokens the cluster accepts. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { Prose } from "../prose.js";
-import { usePolled } from "../use-polled.js";
-import { access, type Issuer } from "./api.js";
-import { keysIn, wordsIn } from "./input.js";
-import { unlessLockedOut } from "./lockout.js";
-import { useChanges } from "./parts.js";
-import { Warnings } from "./rule-parts.js";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { Prose } from "../prose.tsx";
+import { usePolled } from "../use-polled.ts";
+import { access, type Issuer } from "./api.ts";
+import { keysIn, wordsIn } from "./input.ts";
+import { unlessLockedOut } from "./lockout.ts";
+import { useChanges } from "./parts.tsx";
+import { Warnings } from "./rule-parts.tsx";
 
 const KEYS_INTERVAL_MS = 10_000;
 

@@ -1,16 +1,16 @@
 /** The tables of user and group limits, and of each user's resource usage on this node. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import type { Column } from "../grid.js";
-import { Name } from "../name.js";
-import { type Polled, usePolled } from "../use-polled.js";
-import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.js";
-import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
-import { Warnings } from "./rule-parts.js";
+import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import type { Column } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { type Polled, usePolled } from "../use-polled.ts";
+import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.ts";
+import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.tsx";
+import { Warnings } from "./rule-parts.tsx";
 
 const LIMITS: readonly (readonly [name: LimitName, label: string, show: (value: number) => string])[] = [
   ["connections", "Connections", formatNumber],

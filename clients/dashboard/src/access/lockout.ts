@@ -1,6 +1,6 @@
 /** Makes a form ask before its change gives up the cluster's last administrator. */
 import { JangadaError } from "@jangada/client";
-import { assertConfirmed, type Values } from "../form.js";
+import { assertConfirmed, type Values } from "../form.tsx";
 
 const LOCKOUT =
   "You would no longer be an administrator, and no other user with a password is one, so you would be locked out.";

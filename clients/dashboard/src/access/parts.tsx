@@ -1,12 +1,12 @@
 /** Shared parts of the Access page's tables: search, paging, and reporting and refreshing after a change. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
-import { Grid, type GridProps } from "../grid.js";
-import { useRunAction } from "../notice.js";
-import { Prose } from "../prose.js";
-import { refreshIdentity } from "../use-authentication.js";
-import { PAGE_ROWS } from "./api.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { Grid, type GridProps } from "../grid.tsx";
+import { useRunAction } from "../notice.tsx";
+import { Prose } from "../prose.tsx";
+import { refreshIdentity } from "../use-authentication.ts";
+import { PAGE_ROWS } from "./api.ts";
 
 /**
  * The polling interval for lists that the node does not paginate. The interval is long because a list may

@@ -1,7 +1,7 @@
 /** Form fields for setting the administrator's own password or another user's. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { Field, type Values } from "../form.js";
+import { Field, type Values } from "../form.tsx";
 
 /**
  * The form fields for the administrator's own password. The password is never generated, and must be typed

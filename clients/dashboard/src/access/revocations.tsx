@@ -1,18 +1,18 @@
 /** The tables of revoked certificates and tokens, which are loaded from the node one page at a time. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import type * as Api from "../../../js/src/wire.js";
-import { read, request } from "../api.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { unlessGone } from "../unchanged.js";
-import { usePolled } from "../use-polled.js";
-import { PAGE_ROWS } from "./api.js";
-import { Pager, useChanges } from "./parts.js";
-import { Warnings } from "./rule-parts.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { read, request } from "../api.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { unlessGone } from "../unchanged.ts";
+import { usePolled } from "../use-polled.ts";
+import { PAGE_ROWS } from "./api.ts";
+import { Pager, useChanges } from "./parts.tsx";
+import { Warnings } from "./rule-parts.tsx";
 
 const CERTIFICATES = "access/revoked-certificates";
 const TOKENS = "access/revocations";

@@ -1,12 +1,12 @@
 /** The table columns and form fields that grants and deny rules share. */
 import type { VNode } from "preact";
-import { Field, type Values } from "../form.js";
-import type { Column } from "../grid.js";
-import { Name } from "../name.js";
-import { Prose } from "../prose.js";
-import { inPageWords } from "../wording.js";
-import type { DenyRule, Grant } from "./api.js";
-import { PagedGrid } from "./parts.js";
+import { Field, type Values } from "../form.tsx";
+import type { Column } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { Prose } from "../prose.tsx";
+import { inPageWords } from "../wording.ts";
+import type { DenyRule, Grant } from "./api.ts";
+import { PagedGrid } from "./parts.tsx";
 
 type Rule = Grant | DenyRule;
 

@@ -1,21 +1,21 @@
 /** The table of users, which is loaded from the node one page at a time. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { jangada } from "../api.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { CopyDialog, FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { usePolled } from "../use-polled.js";
-import { AddDevice } from "./add-device.js";
-import { access, type ChangedUser, type User } from "./api.js";
-import { UserGrantsButton } from "./grants.js";
-import { groupsIn } from "./input.js";
-import { unlessLockedOut } from "./lockout.js";
-import { type Changes, Pager, Search, useChanges } from "./parts.js";
-import { OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
-import { Warnings } from "./rule-parts.js";
+import { jangada } from "../api.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { CopyDialog, FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { usePolled } from "../use-polled.ts";
+import { AddDevice } from "./add-device.tsx";
+import { access, type ChangedUser, type User } from "./api.ts";
+import { UserGrantsButton } from "./grants.tsx";
+import { groupsIn } from "./input.ts";
+import { unlessLockedOut } from "./lockout.ts";
+import { type Changes, Pager, Search, useChanges } from "./parts.tsx";
+import { OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.tsx";
+import { Warnings } from "./rule-parts.tsx";
 
 const GROUPS_HINT = "With commas between them. @admins may do everything.";
 

@@ -1,11 +1,11 @@
 /** A form that asks the node to explain why a user is or is not allowed to read or write a topic. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { Field, Form, type Values } from "../form.js";
-import { Prose } from "../prose.js";
-import { access, type Decision } from "./api.js";
-import { groupsIn } from "./input.js";
-import { RuleTable } from "./rule-parts.js";
+import { Field, Form, type Values } from "../form.tsx";
+import { Prose } from "../prose.tsx";
+import { access, type Decision } from "./api.ts";
+import { groupsIn } from "./input.ts";
+import { RuleTable } from "./rule-parts.tsx";
 
 export function Why(): VNode {
   const [decision, setDecision] = useState<Decision | null>(null);

@@ -3,21 +3,21 @@
  * unreadable.
  */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
-import type { Alarm, AlarmTopic } from "../../../js/src/wire.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { spanOf } from "../consumers/parts.js";
-import { FormButton } from "../dialog.js";
-import { Field } from "../form.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { alarms } from "./api.js";
-import { describeRule, stateOf } from "./rules.js";
-import { AddRule, EditRule } from "./tell-me-when.js";
+import { formatNumber } from "../../../../common/format.ts";
+import type { Alarm, AlarmTopic } from "../../../js/src/wire.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { spanOf } from "../consumers/parts.tsx";
+import { FormButton } from "../dialog.tsx";
+import { Field } from "../form.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { alarms } from "./api.ts";
+import { describeRule, stateOf } from "./rules.ts";
+import { AddRule, EditRule } from "./tell-me-when.tsx";
 
 const TOPICS = { ofRule: 10, max: 100 } as const;
 

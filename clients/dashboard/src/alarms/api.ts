@@ -1,7 +1,7 @@
 /** A client for the alarm rule routes, which only administrators may use. */
-import type * as Api from "../../../js/src/wire.js";
-import { read, request } from "../api.js";
-import { unlessGone } from "../unchanged.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { read, request } from "../api.ts";
+import { unlessGone } from "../unchanged.ts";
 
 /**
  * The timeout for saving an alarm rule. It is long because the node reads the last message of every matching

@@ -5,15 +5,15 @@
 import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useMemo } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
-import type { AlarmRule, Envelope } from "../../../js/src/wire.js";
-import { mayManage } from "../permissions.js";
-import type { ChartSpec } from "../pins.js";
-import { Prose } from "../prose.js";
-import { usePolled } from "../use-polled.js";
-import { alarms } from "./api.js";
-import { type Threshold, thresholdsOf } from "./rules.js";
-import { TellMeWhen } from "./tell-me-when.js";
+import { formatNumber } from "../../../../common/format.ts";
+import type { AlarmRule, Envelope } from "../../../js/src/wire.ts";
+import { mayManage } from "../permissions.ts";
+import type { ChartSpec } from "../pins.ts";
+import { Prose } from "../prose.tsx";
+import { usePolled } from "../use-polled.ts";
+import { alarms } from "./api.ts";
+import { type Threshold, thresholdsOf } from "./rules.ts";
+import { TellMeWhen } from "./tell-me-when.tsx";
 
 const POLL_INTERVAL_MS = 5_000;
 /**

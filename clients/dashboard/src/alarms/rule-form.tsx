@@ -4,16 +4,16 @@
  */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
-import { formatNumber } from "../../../../common/format.js";
-import type { AlarmChange, AlarmRule, HistoryPage } from "../../../js/src/wire.js";
-import { read } from "../api.js";
-import { Field, type FieldProps, Form, type Values, valuesOf } from "../form.js";
-import { Prose } from "../prose.js";
-import { TopicField, TYPING_PAUSE_MS } from "../topic-field.js";
-import { alarms } from "./api.js";
-import { type RuleKind, type RuleValues, settingsOfForm } from "./rule-values.js";
-import { describeRule, suggestRuleName } from "./rules.js";
+import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import { formatNumber } from "../../../../common/format.ts";
+import type { AlarmChange, AlarmRule, HistoryPage } from "../../../js/src/wire.ts";
+import { read } from "../api.ts";
+import { Field, type FieldProps, Form, type Values, valuesOf } from "../form.tsx";
+import { Prose } from "../prose.tsx";
+import { TopicField, TYPING_PAUSE_MS } from "../topic-field.tsx";
+import { alarms } from "./api.ts";
+import { type RuleKind, type RuleValues, settingsOfForm } from "./rule-values.ts";
+import { describeRule, suggestRuleName } from "./rules.ts";
 
 const NAMED_MAX = 3;
 const FIELDS_SHOWN_MAX = 8;

@@ -1,7 +1,7 @@
 /** Pure functions that convert between an alarm rule and the values of its form, without losing a setting. */
-import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
-import { conditionsOf } from "../pins.js";
-import { isStateWord, settingsOf, TRIGGERS, type Trigger } from "./rules.js";
+import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.ts";
+import { conditionsOf } from "../pins.ts";
+import { isStateWord, settingsOf, TRIGGERS, type Trigger } from "./rules.ts";
 
 /** The kind of rule in the form. `condition` takes any conditions as text, such as `t >= 8`. */
 export type RuleKind = Trigger | "condition";

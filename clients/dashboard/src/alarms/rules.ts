@@ -2,14 +2,14 @@
  * Pure functions that build an alarm rule from form input, describe it in words, and derive chart thresholds
  * from it.
  */
-import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
-import { formatNumber } from "../../../../common/format.js";
-import { convertUnit, unitOf } from "../../../../common/measures.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import type { Alarm, AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
-import { converted } from "../factor.js";
-import { overlaps } from "../permissions.js";
-import type { ChartSpec } from "../pins.js";
+import { parseNumericValue, WHOLE } from "../../../../common/fields.ts";
+import { formatNumber } from "../../../../common/format.ts";
+import { convertUnit, unitOf } from "../../../../common/measures.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import type { Alarm, AlarmRule, AlarmSettings } from "../../../js/src/wire.ts";
+import { converted } from "../factor.ts";
+import { overlaps } from "../permissions.ts";
+import type { ChartSpec } from "../pins.ts";
 
 export const ALARMS_PREFIX = "$alarms/";
 

@@ -1,15 +1,15 @@
 /** The buttons that open the form of an alarm rule: below a chart, and in the list of rules. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
-import type { AlarmRule, Envelope } from "../../../js/src/wire.js";
-import { SavedRule } from "../consumers/notifications.js";
-import { Dialog } from "../dialog.js";
-import { useRunAction } from "../notice.js";
-import { type ChartSpec, pinOf } from "../pins.js";
-import { RuleForm } from "./rule-form.js";
-import { type RuleValues, valuesOfRule } from "./rule-values.js";
-import { isStateWord, type Trigger } from "./rules.js";
+import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import type { AlarmRule, Envelope } from "../../../js/src/wire.ts";
+import { SavedRule } from "../consumers/notifications.tsx";
+import { Dialog } from "../dialog.tsx";
+import { useRunAction } from "../notice.tsx";
+import { type ChartSpec, pinOf } from "../pins.ts";
+import { RuleForm } from "./rule-form.tsx";
+import { type RuleValues, valuesOfRule } from "./rule-values.ts";
+import { isStateWord, type Trigger } from "./rules.ts";
 
 const TITLE = "Tell me when";
 

@@ -1,27 +1,27 @@
 /** The dashboard's root component, which renders the header and the view that the URL selects. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Access } from "../access/access.js";
-import { AlarmsView } from "../alarms/alarms-view.js";
-import { ClientsView } from "../clients/clients-view.js";
-import { LoginGate } from "../login.js";
-import { Notice } from "../notice.js";
-import { useOutdated } from "../outdated.js";
-import { ClusterView } from "../overview/overview.js";
-import { type Report, useReport } from "../overview/use-report.js";
-import { mayManage, mayTrace, mayView } from "../permissions.js";
-import { RetentionView } from "../retention/retention-view.js";
-import { hashOf, type Route, routeOf, TITLES } from "../route.js";
-import { SchemasView } from "../schemas/schemas-view.js";
-import { MayTrace } from "../topic/trace-link.js";
-import { TopicsView } from "../topics/topics-view.js";
-import { useAuthentication } from "../use-authentication.js";
-import type { Polled } from "../use-polled.js";
-import type { ViewProps } from "../view.js";
-import { NO_LEADER } from "../wording.js";
-import { WorkView } from "../work/work-view.js";
-import { Header } from "./header.js";
-import { leaderOf } from "./members.js";
+import { Access } from "../access/access.tsx";
+import { AlarmsView } from "../alarms/alarms-view.tsx";
+import { ClientsView } from "../clients/clients-view.tsx";
+import { LoginGate } from "../login.tsx";
+import { Notice } from "../notice.tsx";
+import { useOutdated } from "../outdated.ts";
+import { ClusterView } from "../overview/overview.tsx";
+import { type Report, useReport } from "../overview/use-report.ts";
+import { mayManage, mayTrace, mayView } from "../permissions.ts";
+import { RetentionView } from "../retention/retention-view.tsx";
+import { hashOf, type Route, routeOf, TITLES } from "../route.ts";
+import { SchemasView } from "../schemas/schemas-view.tsx";
+import { MayTrace } from "../topic/trace-link.tsx";
+import { TopicsView } from "../topics/topics-view.tsx";
+import { useAuthentication } from "../use-authentication.ts";
+import type { Polled } from "../use-polled.ts";
+import type { ViewProps } from "../view.ts";
+import { NO_LEADER } from "../wording.ts";
+import { WorkView } from "../work/work-view.tsx";
+import { Header } from "./header.tsx";
+import { leaderOf } from "./members.ts";
 
 function useRoute(): Route {
   const [route, setRoute] = useState(() => routeOf(location.hash));

@@ -1,11 +1,11 @@
 /** The banner in the page header, which says that the page is outdated or that the cluster has a critical problem. */
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
-import { HOME } from "../api.js";
-import { Sentence } from "../overview/problems.js";
-import type { Report } from "../overview/use-report.js";
-import { hashOf, type View } from "../route.js";
-import { otherMembers } from "./members.js";
+import { HOME } from "../api.ts";
+import { Sentence } from "../overview/problems.tsx";
+import type { Report } from "../overview/use-report.ts";
+import { hashOf, type View } from "../route.ts";
+import { otherMembers } from "./members.ts";
 
 interface BannerProps {
   readonly view: View;

@@ -5,14 +5,14 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Account } from "../login.js";
-import { countOfProblems } from "../overview/problems.js";
-import type { Problem, Report } from "../overview/use-report.js";
-import { mayChat, mayView } from "../permissions.js";
-import { hashOf, TITLES, VIEWS, type View } from "../route.js";
-import type { AuthenticationState } from "../use-authentication.js";
-import { Banner } from "./banner.js";
-import { leaderOf } from "./members.js";
+import { Account } from "../login.tsx";
+import { countOfProblems } from "../overview/problems.tsx";
+import type { Problem, Report } from "../overview/use-report.ts";
+import { mayChat, mayView } from "../permissions.ts";
+import { hashOf, TITLES, VIEWS, type View } from "../route.ts";
+import type { AuthenticationState } from "../use-authentication.ts";
+import { Banner } from "./banner.tsx";
+import { leaderOf } from "./members.ts";
 
 /** The number of tabs that fit a phone's header. If a user has more, those of `IN_MENU` move into the menu. */
 const PHONE_TABS_MAX = 5;

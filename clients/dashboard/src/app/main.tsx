@@ -1,5 +1,5 @@
 /** The dashboard's entry point. */
 import { render } from "preact";
-import { App } from "./app.js";
+import { App } from "./app.tsx";
 
 render(<App />, document.body);

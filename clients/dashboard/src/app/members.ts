@@ -1,6 +1,6 @@
 /** Pure functions that read the state of the members from the cluster overview. */
-import type { Overview } from "../../../js/src/wire.js";
-import { isLoopback } from "../command-lines.js";
+import type { Overview } from "../../../js/src/wire.ts";
+import { isLoopback } from "../command-lines.ts";
 
 type Members = Pick<Overview, "nodeId" | "nodes">;
 

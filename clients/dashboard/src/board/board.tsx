@@ -4,18 +4,18 @@
  */
 import type { VNode } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import type { TreeRow } from "../../../js/src/wire.js";
-import { copy } from "../commands.js";
-import { useRunAction } from "../notice.js";
-import { parsePin, pinOf } from "../pins.js";
-import { hashOf, type Route, routeOf } from "../route.js";
-import { type OwnPins, usePins } from "../topic/pinning.js";
-import { RangeChoice } from "../topic/range-choice.js";
-import { useTimeAxis } from "../topic/time-axis.js";
-import { replaceHash, type ViewProps } from "../view.js";
-import { SUGGESTIONS_MAX } from "./suggestions.js";
-import { Tile } from "./tile.js";
-import { useSuggestions } from "./use-suggestions.js";
+import type { TreeRow } from "../../../js/src/wire.ts";
+import { copy } from "../commands.tsx";
+import { useRunAction } from "../notice.tsx";
+import { parsePin, pinOf } from "../pins.ts";
+import { hashOf, type Route, routeOf } from "../route.ts";
+import { type OwnPins, usePins } from "../topic/pinning.tsx";
+import { RangeChoice } from "../topic/range-choice.tsx";
+import { useTimeAxis } from "../topic/time-axis.ts";
+import { replaceHash, type ViewProps } from "../view.ts";
+import { SUGGESTIONS_MAX } from "./suggestions.ts";
+import { Tile } from "./tile.tsx";
+import { useSuggestions } from "./use-suggestions.ts";
 
 /**
  * Returns whether the user opened a link to other charts than `own`, the user's pinned charts.

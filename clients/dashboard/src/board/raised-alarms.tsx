@@ -6,17 +6,17 @@
 import type { AlarmMessage, Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import type { TreePage } from "../../../js/src/wire.js";
-import { alarms as rules } from "../alarms/api.js";
-import { ALARMS_PREFIX } from "../alarms/rules.js";
-import { read } from "../api.js";
-import { spanOf } from "../consumers/parts.js";
-import { mayManage, mayReadTopic } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import type { Page, Stored } from "../topic/pages.js";
-import { inTurn, pagesOf, queryOf } from "../topic/requests.js";
-import { usePolled } from "../use-polled.js";
+import type { TreePage } from "../../../js/src/wire.ts";
+import { alarms as rules } from "../alarms/api.ts";
+import { ALARMS_PREFIX } from "../alarms/rules.ts";
+import { read } from "../api.ts";
+import { spanOf } from "../consumers/parts.tsx";
+import { mayManage, mayReadTopic } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import type { Page, Stored } from "../topic/pages.ts";
+import { inTurn, pagesOf, queryOf } from "../topic/requests.ts";
+import { usePolled } from "../use-polled.ts";
 
 const ALL = `${ALARMS_PREFIX}#`;
 /**

@@ -2,12 +2,12 @@
  * Pure functions that suggest charts for the home page when few are pinned, from the rows that the topic tree
  * has already loaded. A suggestion is a number that changes, and is not an id or a time.
  */
-import { isMeasurement } from "../../../../common/changing-fields.js";
-import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
-import type { TreeRow } from "../../../js/src/wire.js";
-import { ALARMS_PREFIX } from "../alarms/rules.js";
-import { parsePin, pinOf } from "../pins.js";
-import { TIMESTAMP } from "../topic/series.js";
+import { isMeasurement } from "../../../../common/changing-fields.ts";
+import { parseNumericValue, WHOLE } from "../../../../common/fields.ts";
+import type { TreeRow } from "../../../js/src/wire.ts";
+import { ALARMS_PREFIX } from "../alarms/rules.ts";
+import { parsePin, pinOf } from "../pins.ts";
+import { TIMESTAMP } from "../topic/series.ts";
 
 /** The maximum number of suggested charts, which is enough to fill a desktop screen. */
 export const SUGGESTIONS_MAX = 4;

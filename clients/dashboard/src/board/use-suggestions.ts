@@ -1,13 +1,13 @@
 /** Finds the charts to suggest, reading the recent messages of topics whose payload is a plain number. */
 import type { Identity } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { parseNumericValue } from "../../../../common/fields.js";
-import type { TreeRow } from "../../../js/src/wire.js";
-import { mayReadTopic } from "../permissions.js";
-import { parsePin } from "../pins.js";
-import { newestPage } from "../topic/pages.js";
-import { inTurn, pagesOf } from "../topic/requests.js";
-import { hasPlainReading, SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
+import { parseNumericValue } from "../../../../common/fields.ts";
+import type { TreeRow } from "../../../js/src/wire.ts";
+import { mayReadTopic } from "../permissions.ts";
+import { parsePin } from "../pins.ts";
+import { newestPage } from "../topic/pages.ts";
+import { inTurn, pagesOf } from "../topic/requests.ts";
+import { hasPlainReading, SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.ts";
 
 /** The number of recent messages that are compared to tell whether a topic's value changes. */
 const COMPARED_MESSAGES = 20;

@@ -1,7 +1,7 @@
 /** The API calls of the Clients tab, and the encoding of the selected client and the search in the URL. */
-import type * as Api from "../../../js/src/wire.js";
-import { type Client, read, request } from "../api.js";
-import { unlessGone } from "../unchanged.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { type Client, read, request } from "../api.ts";
+import { unlessGone } from "../unchanged.ts";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];

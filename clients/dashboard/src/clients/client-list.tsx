@@ -3,17 +3,17 @@
  */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useState } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
-import { AddDevice } from "../access/add-device.js";
-import { ROWS_MAX } from "../api.js";
-import { type Column, columnsFor, Grid } from "../grid.js";
-import { mayManage } from "../permissions.js";
-import { hashOf, type Route, routeOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { replaceHash, type ViewProps } from "../view.js";
-import { type FoundClient, findClients, type Search, STATES, searchOf, writeSearch } from "./api.js";
-import { CONNECTION_COLUMNS, keyOf, leadingColumns, STATISTICS_COLUMNS } from "./columns.js";
-import { Disconnect, Forget, mayDisconnect, UnresponsiveNodes } from "./parts.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { AddDevice } from "../access/add-device.tsx";
+import { ROWS_MAX } from "../api.ts";
+import { type Column, columnsFor, Grid } from "../grid.tsx";
+import { mayManage } from "../permissions.ts";
+import { hashOf, type Route, routeOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { replaceHash, type ViewProps } from "../view.ts";
+import { type FoundClient, findClients, type Search, STATES, searchOf, writeSearch } from "./api.ts";
+import { CONNECTION_COLUMNS, keyOf, leadingColumns, STATISTICS_COLUMNS } from "./columns.tsx";
+import { Disconnect, Forget, mayDisconnect, UnresponsiveNodes } from "./parts.tsx";
 
 const ROWS_FIRST = 100;
 /** The debounce delay of the search box. Each search makes every node scan all of its clients. */

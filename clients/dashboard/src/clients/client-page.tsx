@@ -4,13 +4,13 @@
  */
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import { isNoticedLater } from "../../../../common/outage.js";
-import { ageOf, formatRate, LAG } from "../columns.js";
-import { Grid } from "../grid.js";
-import { Prose } from "../prose.js";
-import { hashOf, type Route } from "../route.js";
-import { usePolled } from "../use-polled.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.ts";
+import { isNoticedLater } from "../../../../common/outage.ts";
+import { ageOf, formatRate, LAG } from "../columns.tsx";
+import { Grid } from "../grid.tsx";
+import { Prose } from "../prose.tsx";
+import { hashOf, type Route } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
 import {
   type ClientReport,
   type Connection,
@@ -20,10 +20,10 @@ import {
   reportOn,
   type Session,
   type Will,
-} from "./api.js";
-import { CONNECTION_COLUMNS, keyOf, leadingColumns } from "./columns.js";
-import { Events } from "./events.js";
-import { Messages } from "./messages.js";
+} from "./api.ts";
+import { CONNECTION_COLUMNS, keyOf, leadingColumns } from "./columns.tsx";
+import { Events } from "./events.tsx";
+import { Messages } from "./messages.tsx";
 import {
   Disconnect,
   Forget,
@@ -32,7 +32,7 @@ import {
   Sentences,
   StateMark,
   UnresponsiveNodes,
-} from "./parts.js";
+} from "./parts.tsx";
 
 const REFUSED_ROWS = 10;
 

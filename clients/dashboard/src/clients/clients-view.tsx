@@ -1,11 +1,11 @@
 /** The Clients tab, which shows the client list, or the client or the trace that the URL selects. */
 import type { VNode } from "preact";
-import { mayManage, mayMonitor } from "../permissions.js";
-import { hashOf } from "../route.js";
-import type { ViewProps } from "../view.js";
-import { ClientList } from "./client-list.js";
-import { ClientPage } from "./client-page.js";
-import { TracePage } from "./trace-page.js";
+import { mayManage, mayMonitor } from "../permissions.ts";
+import { hashOf } from "../route.ts";
+import type { ViewProps } from "../view.ts";
+import { ClientList } from "./client-list.tsx";
+import { ClientPage } from "./client-page.tsx";
+import { TracePage } from "./trace-page.tsx";
 
 export function ClientsView({ route, identity }: ViewProps): VNode {
   if (route.trace !== "")

@@ -1,13 +1,13 @@
 /** The column definitions of the client list. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
-import { ageOf, LAG, rateColumn, USER } from "../columns.js";
-import type { Column } from "../grid.js";
-import { Name } from "../name.js";
-import { hashOf, type Route } from "../route.js";
-import { cut } from "../topic/message.js";
-import { type ClientEvent, type FoundClient, writeName } from "./api.js";
-import { isRefusal, PROTOCOL_LABELS, StateMark } from "./parts.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { ageOf, LAG, rateColumn, USER } from "../columns.tsx";
+import type { Column } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { hashOf, type Route } from "../route.ts";
+import { cut } from "../topic/message.tsx";
+import { type ClientEvent, type FoundClient, writeName } from "./api.ts";
+import { isRefusal, PROTOCOL_LABELS, StateMark } from "./parts.tsx";
 
 /**
  * The maximum length of the subscription filters shown in a row. The client's detail page shows them in full.

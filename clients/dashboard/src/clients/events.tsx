@@ -1,9 +1,9 @@
 /** The connects, disconnects and refusals on a client's page. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
-import { outageText } from "../../../../common/outage.js";
-import type { ClientEvent, ClientReport } from "./api.js";
-import { isRefusal, Sentences, Time, timeOf } from "./parts.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { outageText } from "../../../../common/outage.ts";
+import type { ClientEvent, ClientReport } from "./api.ts";
+import { isRefusal, Sentences, Time, timeOf } from "./parts.tsx";
 
 export function Events({ events, history }: ClientReport): VNode | null {
   if (events.length === 0 && !history?.remedy) return null;

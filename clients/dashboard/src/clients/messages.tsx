@@ -1,9 +1,9 @@
 /** The pending and missed messages on a client's page, and its sessions that were discarded with a backlog. */
 import type { VNode } from "preact";
-import { formatMessageCount } from "../../../../common/format.js";
-import { hashOf } from "../route.js";
-import type { ClientReport } from "./api.js";
-import { DeliveryMark, Sentences, Time } from "./parts.js";
+import { formatMessageCount } from "../../../../common/format.ts";
+import { hashOf } from "../route.ts";
+import type { ClientReport } from "./api.ts";
+import { DeliveryMark, Sentences, Time } from "./parts.tsx";
 
 export function Messages(report: ClientReport): VNode | null {
   const { id: client, messages = [], discardedSessions = [], deliveryWarning } = report;

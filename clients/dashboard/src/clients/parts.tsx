@@ -1,9 +1,9 @@
 /** Components and helpers shared by the client list and the client detail page. */
 import type { VNode } from "preact";
-import { ageOf } from "../columns.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { useRunAction } from "../notice.js";
-import { Prose } from "../prose.js";
+import { ageOf } from "../columns.tsx";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { useRunAction } from "../notice.tsx";
+import { Prose } from "../prose.tsx";
 import {
   type ClientEvent,
   type ClientName,
@@ -12,7 +12,7 @@ import {
   forget,
   type ResponseCoverage,
   type State,
-} from "./api.js";
+} from "./api.ts";
 
 export const PROTOCOL_LABELS = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
 

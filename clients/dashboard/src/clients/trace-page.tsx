@@ -1,12 +1,12 @@
 /** The trace of a message: what became of it at each session, shared subscription and consumer. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes } from "../../../../common/format.js";
-import { describePublisher } from "../../../../common/publisher-text.js";
-import { hashOf, type Route } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { DELIVERY_STATES, type Delivery, type DeliveryState, type Trace, traceOf } from "./api.js";
-import { DELIVERY_LABELS, DeliveryMark, Sentences, timeOf } from "./parts.js";
+import { formatBytes } from "../../../../common/format.ts";
+import { describePublisher } from "../../../../common/publisher-text.ts";
+import { hashOf, type Route } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { DELIVERY_STATES, type Delivery, type DeliveryState, type Trace, traceOf } from "./api.ts";
+import { DELIVERY_LABELS, DeliveryMark, Sentences, timeOf } from "./parts.tsx";
 
 interface TraceProps {
   readonly route: Route;

@@ -2,9 +2,9 @@
  * A client for the routes of consumers, shared subscriptions and delayed messages. Webhooks and bridges are
  * consumers with a destination URL.
  */
-import type * as Api from "../../../js/src/wire.js";
-import { ROWS_MAX, read, request } from "../api.js";
-import { unlessGone } from "../unchanged.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { ROWS_MAX, read, request } from "../api.ts";
+import { unlessGone } from "../unchanged.ts";
 
 export type Mapping = Api.BridgeMapping;
 export type Consumer = Api.Consumer;

@@ -1,6 +1,6 @@
 /** Pure functions that find out whether an alarm rule's alarms reach anyone. */
-import type { AlarmRule, Consumer } from "../../../js/src/wire.js";
-import { covers, overlaps } from "../permissions.js";
+import type { AlarmRule, Consumer } from "../../../js/src/wire.ts";
+import { covers, overlaps } from "../permissions.ts";
 
 export const ALL_ALARMS = "$alarms/#";
 

@@ -1,17 +1,17 @@
 /** The list of notifications (webhooks that send alarms), and their status for one alarm rule. */
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
-import { PLAIN_WEBHOOK, PRESETS } from "../../../../common/notification-presets.js";
-import { Dialog } from "../dialog.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import { type Polled, usePolled } from "../use-polled.js";
-import { type Consumer, work } from "./api.js";
-import { ALL_ALARMS, coverageOf, isFailing, isNotification, type RuleScope } from "./coverage.js";
-import { filtersText, State } from "./parts.js";
-import { AddWebhook, WebhookActions } from "./webhook-buttons.js";
+import { PLAIN_WEBHOOK, PRESETS } from "../../../../common/notification-presets.ts";
+import { Dialog } from "../dialog.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import { type Polled, usePolled } from "../use-polled.ts";
+import { type Consumer, work } from "./api.ts";
+import { ALL_ALARMS, coverageOf, isFailing, isNotification, type RuleScope } from "./coverage.ts";
+import { filtersText, State } from "./parts.tsx";
+import { AddWebhook, WebhookActions } from "./webhook-buttons.tsx";
 
 const POLL_INTERVAL_MS = 5_000;
 

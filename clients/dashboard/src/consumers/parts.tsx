@@ -1,15 +1,15 @@
 /** Components and helpers shared by the Work tab's lists and the consumer detail page. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatSpan } from "../../../../common/format.js";
-import { Pager } from "../access/parts.js";
-import { HOME } from "../api.js";
-import { jangadaLine } from "../command-lines.js";
-import { copy } from "../commands.js";
-import { useRunAction } from "../notice.js";
-import { Prose } from "../prose.js";
-import { type Polled, usePolled } from "../use-polled.js";
-import { type Consumer, HIDDEN, type Page, work } from "./api.js";
+import { formatSpan } from "../../../../common/format.ts";
+import { Pager } from "../access/parts.tsx";
+import { HOME } from "../api.ts";
+import { jangadaLine } from "../command-lines.ts";
+import { copy } from "../commands.tsx";
+import { useRunAction } from "../notice.tsx";
+import { Prose } from "../prose.tsx";
+import { type Polled, usePolled } from "../use-polled.ts";
+import { type Consumer, HIDDEN, type Page, work } from "./api.ts";
 
 export type Kind = "consumer" | "webhook" | "bridge";
 

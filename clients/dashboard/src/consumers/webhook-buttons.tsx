@@ -1,15 +1,15 @@
 /** The buttons that add, test, edit, pause and remove a webhook. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { ConfirmButton } from "../confirm-button.js";
-import { CopyDialog, FormButton } from "../dialog.js";
-import { assertConfirmed, type Values } from "../form.js";
-import { useRunAction } from "../notice.js";
-import { countRemovals, lossText } from "../removals.js";
-import { type Consumer, work } from "./api.js";
-import { type ActionProps, PauseButton } from "./parts.js";
-import { WebhookFields } from "./webhook-fields.js";
-import { commaWarnings, webhookOf } from "./webhook-input.js";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { CopyDialog, FormButton } from "../dialog.tsx";
+import { assertConfirmed, type Values } from "../form.tsx";
+import { useRunAction } from "../notice.tsx";
+import { countRemovals, lossText } from "../removals.ts";
+import { type Consumer, work } from "./api.ts";
+import { type ActionProps, PauseButton } from "./parts.tsx";
+import { WebhookFields } from "./webhook-fields.tsx";
+import { commaWarnings, webhookOf } from "./webhook-input.ts";
 
 interface AddWebhookProps {
   readonly label?: string;

@@ -7,14 +7,14 @@ import {
   PRESETS,
   type PresetName,
   presetOfAddress,
-} from "../../../../common/notification-presets.js";
-import { formatDurationMs } from "../../../../common/units.js";
-import { noteAction } from "../double-click.js";
-import { Field, valuesOf } from "../form.js";
-import { Prose } from "../prose.js";
-import { messageOf } from "../use-polled.js";
-import { type Consumer, HIDDEN, work } from "./api.js";
-import { destinationOf, presetNamed } from "./webhook-input.js";
+} from "../../../../common/notification-presets.ts";
+import { formatDurationMs } from "../../../../common/units.ts";
+import { noteAction } from "../double-click.ts";
+import { Field, valuesOf } from "../form.tsx";
+import { Prose } from "../prose.tsx";
+import { messageOf } from "../use-polled.ts";
+import { type Consumer, HIDDEN, work } from "./api.ts";
+import { destinationOf, presetNamed } from "./webhook-input.ts";
 
 const CHAT_HINT =
   "A chat's id, or @channel. To find the id, write to the bot, and open api.telegram.org/botTOKEN/getUpdates with your token.";

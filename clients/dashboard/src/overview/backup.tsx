@@ -1,7 +1,7 @@
 /** The card with which an administrator downloads a backup. */
 import type { VNode } from "preact";
-import { HOME, jangada } from "../api.js";
-import { useRunAction } from "../notice.js";
+import { HOME, jangada } from "../api.ts";
+import { useRunAction } from "../notice.tsx";
 
 const NO_USERS =
   "This node has no users. To download a backup, first add an administrator on the Access tab.";

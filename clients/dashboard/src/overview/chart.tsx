@@ -5,9 +5,9 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
-import { formatClock } from "../time-of-day.js";
-import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
-import type { Point } from "./use-report.js";
+import { formatClock } from "../time-of-day.ts";
+import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.ts";
+import type { Point } from "./use-report.ts";
 
 export interface ChartKind {
   readonly title: string;

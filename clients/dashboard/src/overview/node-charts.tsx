@@ -1,10 +1,10 @@
 /** Charts of this node's statistics over the last hour. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import { formatRate } from "../columns.js";
-import { BYTE_STEPS, COUNT_STEPS, MILLISECOND_STEPS, RATE_STEPS } from "./axis-steps.js";
-import { Chart, type ChartKind } from "./chart.js";
-import type { Report } from "./use-report.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.ts";
+import { formatRate } from "../columns.tsx";
+import { BYTE_STEPS, COUNT_STEPS, MILLISECOND_STEPS, RATE_STEPS } from "./axis-steps.ts";
+import { Chart, type ChartKind } from "./chart.tsx";
+import type { Report } from "./use-report.ts";
 
 const IN_BYTES = { show: formatBytes, steps: BYTE_STEPS };
 const IN_TIME = { show: formatSpan, steps: MILLISECOND_STEPS };

@@ -3,18 +3,18 @@
  * clients and topics.
  */
 import type { VNode } from "preact";
-import { formatNumber, formatSpan } from "../../../../common/format.js";
-import { writeName } from "../clients/api.js";
-import { Fact, Members } from "../cluster.js";
-import { formatRate, LAG, rateColumn, TOPIC } from "../columns.js";
-import { type Column, Grid, type GridProps } from "../grid.js";
-import { Name } from "../name.js";
-import { hashOf } from "../route.js";
-import type { Polled } from "../use-polled.js";
-import { Backup } from "./backup.js";
-import { NodeCharts } from "./node-charts.js";
-import { Problems } from "./problems.js";
-import type { ClientOfNode, Report } from "./use-report.js";
+import { formatNumber, formatSpan } from "../../../../common/format.ts";
+import { writeName } from "../clients/api.ts";
+import { Fact, Members } from "../cluster.tsx";
+import { formatRate, LAG, rateColumn, TOPIC } from "../columns.tsx";
+import { type Column, Grid, type GridProps } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { hashOf } from "../route.ts";
+import type { Polled } from "../use-polled.ts";
+import { Backup } from "./backup.tsx";
+import { NodeCharts } from "./node-charts.tsx";
+import { Problems } from "./problems.tsx";
+import type { ClientOfNode, Report } from "./use-report.ts";
 
 /** The number of rows in each ranking of clients or topics. Each ranking links to the full list. */
 const RANKS = 5;

@@ -1,10 +1,10 @@
 /** The cluster's problems, each with its cause and its remedy. */
 import type { VNode } from "preact";
-import { writeName } from "../clients/api.js";
-import { Name } from "../name.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import type { Problem } from "./use-report.js";
+import { writeName } from "../clients/api.ts";
+import { Name } from "../name.tsx";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import type { Problem } from "./use-report.ts";
 
 /**
  * The number of problems that are always visible. The rest are collapsed, so that they do not push the charts

@@ -5,10 +5,10 @@
 
 import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
-import type { Overview } from "../../../js/src/wire.js";
-import { read } from "../api.js";
-import { mayMonitor } from "../permissions.js";
-import { type Polled, usePolled } from "../use-polled.js";
+import type { Overview } from "../../../js/src/wire.ts";
+import { read } from "../api.ts";
+import { mayMonitor } from "../permissions.ts";
+import { type Polled, usePolled } from "../use-polled.ts";
 
 export type Problem = Report["problems"][number];
 

@@ -1,8 +1,8 @@
 /** The field for a retention age. It spells the age out, so that `6m` is seen to be minutes and not months. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { monthsAsDays, readDuration, spellDuration } from "../../../../common/units.js";
-import { Field } from "../form.js";
+import { monthsAsDays, readDuration, spellDuration } from "../../../../common/units.ts";
+import { Field } from "../form.tsx";
 
 /** Spells out an age such as `6m`. Returns "" if the text is not a duration. */
 function spelledAge(text: string): string {

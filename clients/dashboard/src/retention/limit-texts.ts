@@ -1,6 +1,6 @@
 /** Converts between retention limits and the texts of the forms that edit them. */
-import { parseBytes, readDuration } from "../../../../common/units.js";
-import { inPageWords } from "../wording.js";
+import { parseBytes, readDuration } from "../../../../common/units.ts";
+import { inPageWords } from "../wording.ts";
 
 /** The filter of the rule for imported readings. Only its budget can be changed, and no topic has such a name. */
 export const IMPORT_FILTER = "$imported/#";

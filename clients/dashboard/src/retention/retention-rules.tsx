@@ -3,14 +3,14 @@
  * history goes. The node's default follows it.
  */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import type * as Api from "../../../js/src/wire.js";
-import { type Column, columnsFor, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { describeRetention } from "../retention.js";
-import { hashOf } from "../route.js";
-import { IMPORT_FILTER } from "./limit-texts.js";
-import { RuleButton } from "./rule-dialog.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.ts";
+import type * as Api from "../../../js/src/wire.ts";
+import { type Column, columnsFor, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { describeRetention } from "../retention.tsx";
+import { hashOf } from "../route.ts";
+import { IMPORT_FILTER } from "./limit-texts.ts";
+import { RuleButton } from "./rule-dialog.tsx";
 
 type Rule = Api.RetentionRules["rules"][number];
 

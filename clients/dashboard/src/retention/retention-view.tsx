@@ -1,17 +1,17 @@
 /** The Retention tab: the history's size, the rules and the node's default. A link from a topic adds that topic's retention. */
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { historyText } from "../../../history-text.js";
-import type { RetentionReason, RetentionRules as Rules } from "../../../js/src/wire.js";
-import { read } from "../api.js";
-import { Name } from "../name.js";
-import { mayManage } from "../permissions.js";
-import { RetentionLine } from "../retention.js";
-import { hashOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import type { ViewProps } from "../view.js";
-import { RetentionRules } from "./retention-rules.js";
-import { RuleButton } from "./rule-dialog.js";
+import { historyText } from "../../../history-text.ts";
+import type { RetentionReason, RetentionRules as Rules } from "../../../js/src/wire.ts";
+import { read } from "../api.ts";
+import { Name } from "../name.tsx";
+import { mayManage } from "../permissions.ts";
+import { RetentionLine } from "../retention.tsx";
+import { hashOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import type { ViewProps } from "../view.ts";
+import { RetentionRules } from "./retention-rules.tsx";
+import { RuleButton } from "./rule-dialog.tsx";
 
 const POLL_INTERVAL_MS = 5_000;
 

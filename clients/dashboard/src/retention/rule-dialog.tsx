@@ -4,16 +4,16 @@
  */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type * as Api from "../../../js/src/wire.js";
-import { read, request } from "../api.js";
-import { Dialog } from "../dialog.js";
-import { assertConfirmed, Field, Form, type Values } from "../form.js";
-import { useRunAction } from "../notice.js";
-import { lossText } from "../removals.js";
-import { TopicField } from "../topic-field.js";
-import { unlessGone } from "../unchanged.js";
-import { AgeField, keptText } from "./age-field.js";
-import { IMPORT_FILTER, ruleWarningText, sizeText } from "./limit-texts.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { read, request } from "../api.ts";
+import { Dialog } from "../dialog.tsx";
+import { assertConfirmed, Field, Form, type Values } from "../form.tsx";
+import { useRunAction } from "../notice.tsx";
+import { lossText } from "../removals.ts";
+import { TopicField } from "../topic-field.tsx";
+import { unlessGone } from "../unchanged.ts";
+import { AgeField, keptText } from "./age-field.tsx";
+import { IMPORT_FILTER, ruleWarningText, sizeText } from "./limit-texts.ts";
 
 type Rule = Api.RetentionRules["rules"][number];
 

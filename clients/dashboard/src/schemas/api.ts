@@ -1,7 +1,7 @@
 /** The API calls of the Schemas tab. */
-import type * as Api from "../../../js/src/wire.js";
-import { read, request } from "../api.js";
-import { type Unchanged, unlessGone } from "../unchanged.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { read, request } from "../api.ts";
+import { type Unchanged, unlessGone } from "../unchanged.ts";
 
 /** A schema for a filter, which may not have been saved yet. */
 export type Draft = Pick<Api.TopicSchema, "filter" | "schema">;

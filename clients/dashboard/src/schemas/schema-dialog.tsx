@@ -4,15 +4,15 @@
  */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { exampleText, parseSchema, waitingExamples } from "../../../../common/schemas.js";
-import { Dialog } from "../dialog.js";
-import { assertConfirmed, Form, type Values, valuesOf } from "../form.js";
-import { useRunAction } from "../notice.js";
-import { Prose } from "../prose.js";
-import { TopicField } from "../topic-field.js";
-import { messageOf } from "../use-polled.js";
-import { type Draft, firstTrialPage, readSchemas, setSchema } from "./api.js";
-import { TrialResult } from "./trial.js";
+import { exampleText, parseSchema, waitingExamples } from "../../../../common/schemas.ts";
+import { Dialog } from "../dialog.tsx";
+import { assertConfirmed, Form, type Values, valuesOf } from "../form.tsx";
+import { useRunAction } from "../notice.tsx";
+import { Prose } from "../prose.tsx";
+import { TopicField } from "../topic-field.tsx";
+import { messageOf } from "../use-polled.ts";
+import { type Draft, firstTrialPage, readSchemas, setSchema } from "./api.ts";
+import { TrialResult } from "./trial.tsx";
 
 const EXAMPLE = `{
   "type": "object",

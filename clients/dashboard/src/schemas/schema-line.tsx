@@ -1,9 +1,9 @@
 /** Says on a topic's page which schema its payloads must match. */
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { hashOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { readSchemas } from "./api.js";
+import { hashOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { readSchemas } from "./api.ts";
 
 const POLL_INTERVAL_MS = 30_000;
 

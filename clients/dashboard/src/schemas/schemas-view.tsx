@@ -1,22 +1,22 @@
 /** The Schemas tab: each schema with the count and the last of its refusals. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
-import type * as Api from "../../../js/src/wire.js";
-import { Time } from "../clients/parts.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { CopyDialog } from "../dialog.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { mayManage, mayReadTopic } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import type { ViewProps } from "../view.js";
-import { type Draft, readSchemas, removeSchema } from "./api.js";
-import { SchemaButton } from "./schema-dialog.js";
-import { CheckButton } from "./trial.js";
+import { formatNumber } from "../../../../common/format.ts";
+import type * as Api from "../../../js/src/wire.ts";
+import { Time } from "../clients/parts.tsx";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { CopyDialog } from "../dialog.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { mayManage, mayReadTopic } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import type { ViewProps } from "../view.ts";
+import { type Draft, readSchemas, removeSchema } from "./api.ts";
+import { SchemaButton } from "./schema-dialog.tsx";
+import { CheckButton } from "./trial.tsx";
 
 const POLL_INTERVAL_MS = 5_000;
 const DEAD_LETTERS = "$dead/$schema";

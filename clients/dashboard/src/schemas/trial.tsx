@@ -1,12 +1,12 @@
 /** Tries a schema on the stored messages, and shows the result. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { exampleText, type Trial, trialText } from "../../../../common/schemas.js";
-import { jangada } from "../api.js";
-import { Dialog } from "../dialog.js";
-import { Prose } from "../prose.js";
-import { messageOf } from "../use-polled.js";
-import type { Draft } from "./api.js";
+import { exampleText, type Trial, trialText } from "../../../../common/schemas.ts";
+import { jangada } from "../api.ts";
+import { Dialog } from "../dialog.tsx";
+import { Prose } from "../prose.tsx";
+import { messageOf } from "../use-polled.ts";
+import type { Draft } from "./api.ts";
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 

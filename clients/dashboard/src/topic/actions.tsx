@@ -1,16 +1,16 @@
 /** The action buttons of a topic: clear its retained message, set its retention, and delete it. */
 import type { VNode } from "preact";
-import { formatDurationMs, monthsAsDays } from "../../../../common/units.js";
-import type { RetentionPreview } from "../../../js/src/wire.js";
-import { jangada, type RatedTopic, read } from "../api.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
-import { assertConfirmed, Field, type Values } from "../form.js";
-import { useRunAction } from "../notice.js";
-import { lossText } from "../removals.js";
-import { AgeField, keptText } from "../retention/age-field.js";
-import { ownAgeMsOf, ownBytesOf, sizeText } from "../retention/limit-texts.js";
-import { unlessGone } from "../unchanged.js";
+import { formatDurationMs, monthsAsDays } from "../../../../common/units.ts";
+import type { RetentionPreview } from "../../../js/src/wire.ts";
+import { jangada, type RatedTopic, read } from "../api.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { FormButton } from "../dialog.tsx";
+import { assertConfirmed, Field, type Values } from "../form.tsx";
+import { useRunAction } from "../notice.tsx";
+import { lossText } from "../removals.ts";
+import { AgeField, keptText } from "../retention/age-field.tsx";
+import { ownAgeMsOf, ownBytesOf, sizeText } from "../retention/limit-texts.ts";
+import { unlessGone } from "../unchanged.ts";
 
 interface ActionsProps {
   readonly info: RatedTopic;

@@ -1,5 +1,5 @@
 /** Pure functions that format the amounts of a chart's bars, with no more digits than they deserve. */
-import { amountOf, type Point } from "./lines.js";
+import { amountOf, type Point } from "./lines.ts";
 
 /** Matches a currency's sign, as in `€` or `R$`, or an abbreviation that is used in place of one. */
 const CURRENCY_SIGN = /^(?:[A-Z]{0,2}\p{Sc}|kr\.?|zł|Kč|Ft|lei|Fr\.)$/u;

@@ -1,12 +1,12 @@
 /** Shows what changed from one message of a topic to the next. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { withoutColours } from "../../../../common/ansi.js";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
-import { type Change, differenceOf, sharedEnds, stepOf } from "./diff.js";
-import { cut } from "./message.js";
-import type { Stored } from "./pages.js";
-import { bytesOf } from "./stored.js";
+import { withoutColours } from "../../../../common/ansi.ts";
+import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { type Change, differenceOf, sharedEnds, stepOf } from "./diff.ts";
+import { cut } from "./message.tsx";
+import type { Stored } from "./pages.ts";
+import { bytesOf } from "./stored.ts";
 
 const CHANGES_MAX = 100;
 const VALUE_CHARACTERS_MAX = 160;

@@ -1,9 +1,9 @@
 /** The drop-down lists that choose how a chart shows its values, below the chart and in its dialog. */
 import type { VNode } from "preact";
-import { CONVERSIONS } from "../factor.js";
-import { CALENDAR_UNITS } from "../periods.js";
-import { type ChartSpec, KINDS, type Kind } from "../pins.js";
-import { cut } from "./message.js";
+import { CONVERSIONS } from "../factor.ts";
+import { CALENDAR_UNITS } from "../periods.ts";
+import { type ChartSpec, KINDS, type Kind } from "../pins.ts";
+import { cut } from "./message.tsx";
 
 const OPTION_CHARACTERS_MAX = 80;
 export const UNIT_CHARACTERS_MAX = 12;

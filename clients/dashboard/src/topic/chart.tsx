@@ -1,21 +1,21 @@
 /** A chart of payload fields, for a single topic or for all topics that match a filter. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { numericFieldsOf, parseNumericValue } from "../../../../common/fields.js";
-import { converted } from "../factor.js";
-import { calendarSpan, parsePeriod, type Span } from "../periods.js";
-import { barUnitOf, type ChartSpec, hasBars, pinOf } from "../pins.js";
-import { isRelative, RANGES, type Range, shorter } from "../ranges.js";
-import { messageOf, usePolled } from "../use-polled.js";
-import { takenAt, unavailableFields } from "./current.js";
-import { Figure } from "./figure.js";
-import type { Stored } from "./pages.js";
-import { formatValue } from "./plot.js";
-import { type LastLoad, reloadDelayMs } from "./reloading.js";
-import { POLL_INTERVAL_MS, serialQueue, seriesReader } from "./requests.js";
-import { RetentionNote } from "./retention-note.js";
-import { type ChartData, firstMsOf, hasLegend, loadChartData, timeFieldsOf } from "./series.js";
-import type { TimeAxis } from "./time-axis.js";
+import { numericFieldsOf, parseNumericValue } from "../../../../common/fields.ts";
+import { converted } from "../factor.ts";
+import { calendarSpan, parsePeriod, type Span } from "../periods.ts";
+import { barUnitOf, type ChartSpec, hasBars, pinOf } from "../pins.ts";
+import { isRelative, RANGES, type Range, shorter } from "../ranges.ts";
+import { messageOf, usePolled } from "../use-polled.ts";
+import { takenAt, unavailableFields } from "./current.ts";
+import { Figure } from "./figure.tsx";
+import type { Stored } from "./pages.ts";
+import { formatValue } from "./plot.tsx";
+import { type LastLoad, reloadDelayMs } from "./reloading.ts";
+import { POLL_INTERVAL_MS, serialQueue, seriesReader } from "./requests.ts";
+import { RetentionNote } from "./retention-note.tsx";
+import { type ChartData, firstMsOf, hasLegend, loadChartData, timeFieldsOf } from "./series.ts";
+import type { TimeAxis } from "./time-axis.ts";
 
 /**
  * A separate queue for chart requests, so that a slow time series query does not delay the current value or

@@ -1,13 +1,13 @@
 /** The button that downloads a chart's data. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { useRunAction } from "../notice.js";
-import { type ChartSpec, pinOf } from "../pins.js";
-import { saveFile } from "../save-file.js";
-import { chartCsv, csvFileName } from "./csv.js";
-import { seriesReader } from "./requests.js";
-import { loadChartData } from "./series.js";
-import type { TimeAxis } from "./time-axis.js";
+import { useRunAction } from "../notice.tsx";
+import { type ChartSpec, pinOf } from "../pins.ts";
+import { saveFile } from "../save-file.ts";
+import { chartCsv, csvFileName } from "./csv.ts";
+import { seriesReader } from "./requests.ts";
+import { loadChartData } from "./series.ts";
+import type { TimeAxis } from "./time-axis.ts";
 
 interface CsvButtonProps {
   readonly subject: ChartSpec;

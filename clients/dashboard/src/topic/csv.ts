@@ -1,12 +1,12 @@
 /** Pure functions that write a chart's data as a CSV file for spreadsheets. */
-import { csvText } from "../../../../common/csv-text.js";
-import { WHOLE } from "../../../../common/fields.js";
-import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.js";
-import type { ChartSpec, Kind } from "../pins.js";
-import type { Range } from "../ranges.js";
-import { formatClock, formatTime } from "../time-of-day.js";
-import type { Point } from "./lines.js";
-import { type ChartData, unitOfLine } from "./series.js";
+import { csvText } from "../../../../common/csv-text.ts";
+import { WHOLE } from "../../../../common/fields.ts";
+import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.ts";
+import type { ChartSpec, Kind } from "../pins.ts";
+import type { Range } from "../ranges.ts";
+import { formatClock, formatTime } from "../time-of-day.ts";
+import type { Point } from "./lines.ts";
+import { type ChartData, unitOfLine } from "./series.ts";
 
 const FILE_NAME_CHARACTERS_MAX = 60;
 /** Excel reads a CSV file as UTF-8 only if it begins with this mark. */

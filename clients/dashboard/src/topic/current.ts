@@ -1,15 +1,15 @@
 /** Finds a topic's current value, which is not its last message if that is a late reading. */
-import { parseDeviceTime } from "../../../../common/device-time.js";
-import { flattenJsonFields } from "../../../../common/fields.js";
-import { isNoValue } from "../../../../common/no-value.js";
+import { parseDeviceTime } from "../../../../common/device-time.ts";
+import { flattenJsonFields } from "../../../../common/fields.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
 import {
   type ReadingTimes,
   SEARCHED_MESSAGES_MAX,
   takenAtMs,
   withoutLate,
-} from "../../../../common/reading-order.js";
-import { type ChartSpec, chartedFields } from "../pins.js";
-import { countWithin, newestPage, type ReadPage, type Stored, weightOf } from "./pages.js";
+} from "../../../../common/reading-order.ts";
+import { type ChartSpec, chartedFields } from "../pins.ts";
+import { countWithin, newestPage, type ReadPage, type Stored, weightOf } from "./pages.ts";
 
 /** The approximate number of payload bytes that are searched for a topic's current reading. */
 const SEARCHED_BYTES_MAX = 64 * 1_024;

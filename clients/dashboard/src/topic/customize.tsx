@@ -1,9 +1,9 @@
 /** The dialog with all settings of a chart, on a topic's page and on a pinned chart. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { FormButton } from "../dialog.js";
-import { factorText, parseDecimal, parseFactor } from "../factor.js";
-import { Field, type Values } from "../form.js";
+import { FormButton } from "../dialog.tsx";
+import { factorText, parseDecimal, parseFactor } from "../factor.ts";
+import { Field, type Values } from "../form.tsx";
 import {
   barUnitOf,
   type ChartSpec,
@@ -12,12 +12,18 @@ import {
   kindOf,
   METER_TYPES,
   MORE_FIELDS_MAX,
-} from "../pins.js";
-import { messageOf } from "../use-polled.js";
-import { BAR_OPTIONS, Choice, ConversionChoice, KIND_OPTIONS, UNIT_CHARACTERS_MAX } from "./chart-options.js";
-import type { Stored } from "./pages.js";
-import { seriesReader } from "./requests.js";
-import { timeFieldsOf } from "./series.js";
+} from "../pins.ts";
+import { messageOf } from "../use-polled.ts";
+import {
+  BAR_OPTIONS,
+  Choice,
+  ConversionChoice,
+  KIND_OPTIONS,
+  UNIT_CHARACTERS_MAX,
+} from "./chart-options.tsx";
+import type { Stored } from "./pages.ts";
+import { seriesReader } from "./requests.ts";
+import { timeFieldsOf } from "./series.ts";
 
 type Settings = Required<Omit<ChartSpec, "topic" | "field">>;
 

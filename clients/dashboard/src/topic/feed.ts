@@ -11,7 +11,7 @@ import {
   type ReadPage,
   type Stored,
   weightOf,
-} from "./pages.js";
+} from "./pages.ts";
 
 const PAGE_MESSAGES = 50;
 /** The maximum number of messages that a polling request reads, which bounds its cost at any publish rate. */

@@ -4,18 +4,18 @@
  */
 import type { RefObject, VNode } from "preact";
 import { useMemo, useRef } from "preact/hooks";
-import { parseNumericValue } from "../../../../common/fields.js";
-import { formatNumber, formatSpan } from "../../../../common/format.js";
-import { useThresholds } from "../alarms/chart-rules.js";
-import { CALENDAR_STEPS, isWhole, type Span, stepSpan } from "../periods.js";
-import { barUnitOf, type ChartSpec, hasBars, unitOf } from "../pins.js";
-import { formatTotal, roundMoney } from "./amounts.js";
-import { integralOf } from "./integral.js";
-import { barLine, overdueAtMs, type Point, readingLine, stateLine, type Vertex } from "./lines.js";
-import { cut } from "./message.js";
-import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.js";
-import { type ChartData, hasLegend, hasOnlySwitches, type Line, unitOfLine } from "./series.js";
-import { formatDay, formatSecond, whenOf } from "./time-labels.js";
+import { parseNumericValue } from "../../../../common/fields.ts";
+import { formatNumber, formatSpan } from "../../../../common/format.ts";
+import { useThresholds } from "../alarms/chart-rules.tsx";
+import { CALENDAR_STEPS, isWhole, type Span, stepSpan } from "../periods.ts";
+import { barUnitOf, type ChartSpec, hasBars, unitOf } from "../pins.ts";
+import { formatTotal, roundMoney } from "./amounts.ts";
+import { integralOf } from "./integral.ts";
+import { barLine, overdueAtMs, type Point, readingLine, stateLine, type Vertex } from "./lines.ts";
+import { cut } from "./message.tsx";
+import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.tsx";
+import { type ChartData, hasLegend, hasOnlySwitches, type Line, unitOfLine } from "./series.ts";
+import { formatDay, formatSecond, whenOf } from "./time-labels.ts";
 
 const VALUE_CHARACTERS_MAX = 24;
 const NAME_CHARACTERS_MAX = 60;

@@ -2,7 +2,7 @@
  * Pure helpers that match topic filters against the user's grants, so that the page offers only actions that
  * the node would allow.
  */
-import { overlaps } from "../permissions.js";
+import { overlaps } from "../permissions.ts";
 
 export const isFilter = (name: string): boolean => /[+#]/.test(name);
 

@@ -1,19 +1,19 @@
 /** The message list of a topic or filter, newest first, with buttons that load older and newer messages. */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
-import { Name } from "../name.js";
-import type { PayloadForm } from "../payload.js";
-import { hashOf, type Route } from "../route.js";
-import { messageOf, usePolled } from "../use-polled.js";
-import { Changes } from "./changes.js";
-import { type Line, MessageList, type MessageListState } from "./feed.js";
-import { Moment, Payload } from "./message.js";
-import type { Stored } from "./pages.js";
-import { hasTrimmed, inTurn, POLL_INTERVAL_MS, pagesOf } from "./requests.js";
-import { RetentionLink, RetentionNote } from "./retention-note.js";
-import { bytesOf, clearsRetained, lineOf } from "./stored.js";
-import { summariesOf } from "./summaries.js";
+import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { Name } from "../name.tsx";
+import type { PayloadForm } from "../payload.ts";
+import { hashOf, type Route } from "../route.ts";
+import { messageOf, usePolled } from "../use-polled.ts";
+import { Changes } from "./changes.tsx";
+import { type Line, MessageList, type MessageListState } from "./feed.ts";
+import { Moment, Payload } from "./message.tsx";
+import type { Stored } from "./pages.ts";
+import { hasTrimmed, inTurn, POLL_INTERVAL_MS, pagesOf } from "./requests.ts";
+import { RetentionLink, RetentionNote } from "./retention-note.tsx";
+import { bytesOf, clearsRetained, lineOf } from "./stored.ts";
+import { summariesOf } from "./summaries.ts";
 
 type Turning = "older" | "newer" | "moreRetained";
 

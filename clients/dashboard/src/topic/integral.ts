@@ -1,5 +1,5 @@
 /** Formats the integral of a state over time, such as the energy that a plug has used. */
-import type { Point } from "./lines.js";
+import type { Point } from "./lines.ts";
 
 const WATTS: ReadonlyMap<string, number> = new Map([
   ["W", 1],

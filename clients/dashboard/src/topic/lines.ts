@@ -1,7 +1,7 @@
 /** Pure functions that convert time series points into the vertices of a chart's lines and bars. */
 
-import type * as Api from "../../../js/src/wire.js";
-import { calendarSpan, type Span, stepSpan } from "../periods.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { calendarSpan, type Span, stepSpan } from "../periods.ts";
 
 /**
  * A chart line is interrupted where two points are far apart: more than 8 times the usual interval, and also

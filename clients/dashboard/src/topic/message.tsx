@@ -1,19 +1,19 @@
 /** Components that show a message's time, properties and payload. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
-import { describePublisher } from "../../../../common/publisher-text.js";
-import { rasterOf } from "../../../../common/raster.js";
-import { copy } from "../commands.js";
-import { useRunAction } from "../notice.js";
-import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.js";
-import { saveFile } from "../save-file.js";
-import { formatClock, formatTime } from "../time-of-day.js";
-import type { Stored } from "./pages.js";
-import { Picture } from "./picture.js";
-import { bytesOf, propertiesOf } from "./stored.js";
-import { formatDay } from "./time-labels.js";
-import { TraceLink } from "./trace-link.js";
+import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { describePublisher } from "../../../../common/publisher-text.ts";
+import { rasterOf } from "../../../../common/raster.ts";
+import { copy } from "../commands.tsx";
+import { useRunAction } from "../notice.tsx";
+import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.ts";
+import { saveFile } from "../save-file.ts";
+import { formatClock, formatTime } from "../time-of-day.ts";
+import type { Stored } from "./pages.ts";
+import { Picture } from "./picture.tsx";
+import { bytesOf, propertiesOf } from "./stored.ts";
+import { formatDay } from "./time-labels.ts";
+import { TraceLink } from "./trace-link.tsx";
 
 /**
  * The number of payload characters shown initially (`first`) and after "Show more" (`most`). Laying out a

@@ -2,7 +2,7 @@
  * Helpers for reading stored messages in pages of bounded size. The caller supplies the function that makes
  * the requests.
  */
-import type { Envelope, HistoryPage } from "../../../js/src/wire.js";
+import type { Envelope, HistoryPage } from "../../../js/src/wire.ts";
 
 export type Stored = Envelope;
 

@@ -1,8 +1,8 @@
 /** The dialog in which the user picks a year, a month, a day or any other period for the charts. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { Dialog } from "../dialog.js";
-import { Form, type Values } from "../form.js";
+import { Dialog } from "../dialog.tsx";
+import { Form, type Values } from "../form.tsx";
 import {
   calendarSpan,
   calendarUnitOf,
@@ -13,9 +13,9 @@ import {
   periodTitle,
   type Span,
   YEARS,
-} from "../periods.js";
-import type { Range } from "../ranges.js";
-import { formatClock } from "../time-of-day.js";
+} from "../periods.ts";
+import type { Range } from "../ranges.ts";
+import { formatClock } from "../time-of-day.ts";
 
 interface PickerProps {
   /** The period on display, or `undefined` for a range that ends now. */

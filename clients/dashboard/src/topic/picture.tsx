@@ -1,9 +1,9 @@
 /** Shows a payload that is a raster image. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { nameOfRaster, type Raster } from "../../../../common/raster.js";
-import type { Stored } from "./pages.js";
-import { bytesOf } from "./stored.js";
+import { nameOfRaster, type Raster } from "../../../../common/raster.ts";
+import type { Stored } from "./pages.ts";
+import { bytesOf } from "./stored.ts";
 
 function base64Of(message: Stored, { base64At }: Raster): string {
   if (base64At !== null) return message.payload?.slice(base64At) ?? "";

@@ -5,12 +5,12 @@
 import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
-import type * as Api from "../../../js/src/wire.js";
-import { HOME, read, request } from "../api.js";
-import { useRunAction } from "../notice.js";
-import { PINS_MAX, parsePin, pinOf, pinsIn } from "../pins.js";
-import { failureOf, usePolled } from "../use-polled.js";
-import { serialQueue } from "./requests.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { HOME, read, request } from "../api.ts";
+import { useRunAction } from "../notice.tsx";
+import { PINS_MAX, parsePin, pinOf, pinsIn } from "../pins.ts";
+import { failureOf, usePolled } from "../use-polled.ts";
+import { serialQueue } from "./requests.ts";
 
 export interface OwnPins {
   /** The user's pinned charts, or `null` until they have loaded. */

@@ -4,12 +4,12 @@
  */
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
-import type { Threshold } from "../alarms/rules.js";
-import { CALENDAR_STEPS, type Span } from "../periods.js";
-import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
-import { barLabelTimes, type Vertex } from "./lines.js";
-import { timeLabels } from "./time-labels.js";
-import { addDragToZoom } from "./zoom.js";
+import type { Threshold } from "../alarms/rules.ts";
+import { CALENDAR_STEPS, type Span } from "../periods.ts";
+import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.ts";
+import { barLabelTimes, type Vertex } from "./lines.ts";
+import { timeLabels } from "./time-labels.ts";
+import { addDragToZoom } from "./zoom.ts";
 
 /**
  * The number of line colours that dashboard.css defines. Additional lines reuse the colours with dash

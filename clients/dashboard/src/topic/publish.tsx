@@ -2,11 +2,11 @@
 import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { HOME, jangada } from "../api.js";
-import { type Draft, type MqttEndpoint, publishLines } from "../command-lines.js";
-import { Commands } from "../commands.js";
-import { ConfirmDialog } from "../confirm-button.js";
-import { useRunAction } from "../notice.js";
+import { HOME, jangada } from "../api.ts";
+import { type Draft, type MqttEndpoint, publishLines } from "../command-lines.ts";
+import { Commands } from "../commands.tsx";
+import { ConfirmDialog } from "../confirm-button.tsx";
+import { useRunAction } from "../notice.tsx";
 
 /**
  * The maximum length of a payload that can be loaded into the form. A text area becomes slow with longer

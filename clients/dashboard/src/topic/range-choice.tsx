@@ -10,10 +10,10 @@ import {
   periodText,
   periodTitle,
   shiftPeriod,
-} from "../periods.js";
-import { RANGES, type Range } from "../ranges.js";
-import { PeriodDialog } from "./period-dialog.js";
-import { showRange } from "./time-axis.js";
+} from "../periods.ts";
+import { RANGES, type Range } from "../ranges.ts";
+import { PeriodDialog } from "./period-dialog.tsx";
+import { showRange } from "./time-axis.ts";
 
 export function RangeChoice({ range }: { readonly range: Range }): VNode {
   const [isOpen, setIsOpen] = useState(false);

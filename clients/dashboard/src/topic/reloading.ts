@@ -2,9 +2,9 @@
  * Decides when a chart loads its data again. A node does not cache steps with few messages, so a reload can
  * cost as much as the first load. The functions are pure.
  */
-import { parsePeriod } from "../periods.js";
-import type { ChartSpec } from "../pins.js";
-import { lengthMsOf, POINTS_MAX, type Range } from "../ranges.js";
+import { parsePeriod } from "../periods.ts";
+import type { ChartSpec } from "../pins.ts";
+import { lengthMsOf, POINTS_MAX, type Range } from "../ranges.ts";
 
 /** A chart waits this many times as long as its last load took, which limits the load on the node. */
 const DELAY_FACTOR = 10;

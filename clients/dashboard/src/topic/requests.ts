@@ -3,11 +3,11 @@
  * connections per server, so callers run these requests one at a time, through the `inTurn` queue.
  */
 import { JangadaError } from "@jangada/client";
-import { type RatedTopic, read, request } from "../api.js";
-import { refreshIdentity } from "../use-authentication.js";
-import { latestMessages } from "./current.js";
-import type { Page, ReadPage, Stored } from "./pages.js";
-import type { ReadSeries } from "./series.js";
+import { type RatedTopic, read, request } from "../api.ts";
+import { refreshIdentity } from "../use-authentication.ts";
+import { latestMessages } from "./current.ts";
+import type { Page, ReadPage, Stored } from "./pages.ts";
+import type { ReadSeries } from "./series.ts";
 
 export const POLL_INTERVAL_MS = 1_000;
 

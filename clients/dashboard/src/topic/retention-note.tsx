@@ -1,7 +1,7 @@
 /** Tells the user that a chart or a message list ends because of retention, and links to the setting. */
 import type { VNode } from "preact";
-import { hashOf } from "../route.js";
-import { formatSecond } from "./time-labels.js";
+import { hashOf } from "../route.ts";
+import { formatSecond } from "./time-labels.ts";
 
 interface RetentionProps {
   /** The topic or filter whose messages were removed. */

@@ -1,9 +1,9 @@
 /** Loads the time series that a chart plots. */
 
-import { flattenJsonFields, WHOLE } from "../../../../common/fields.js";
-import type * as Api from "../../../js/src/wire.js";
-import { converted } from "../factor.js";
-import { CALENDAR_STEPS, calendarSpan, parsePeriod, stepSpan } from "../periods.js";
+import { flattenJsonFields, WHOLE } from "../../../../common/fields.ts";
+import type * as Api from "../../../js/src/wire.ts";
+import { converted } from "../factor.ts";
+import { CALENDAR_STEPS, calendarSpan, parsePeriod, stepSpan } from "../periods.ts";
 import {
   barUnitOf,
   type ChartSpec,
@@ -12,11 +12,11 @@ import {
   hasBars,
   METER_TYPES,
   unitOf,
-} from "../pins.js";
-import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
-import { formatClock } from "../time-of-day.js";
-import { endsBefore, gapStartsOf, isSwitch, type Point } from "./lines.js";
-import { formatDay } from "./time-labels.js";
+} from "../pins.ts";
+import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.ts";
+import { formatClock } from "../time-of-day.ts";
+import { endsBefore, gapStartsOf, isSwitch, type Point } from "./lines.ts";
+import { formatDay } from "./time-labels.ts";
 
 export interface Line {
   readonly topic: string;

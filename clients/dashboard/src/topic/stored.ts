@@ -1,8 +1,8 @@
 /** Pure functions that decode a stored message and format it for display. */
-import { withoutColours } from "../../../../common/ansi.js";
-import { nameOfRaster, rasterOf } from "../../../../common/raster.js";
-import { hexOf, type PayloadForm, textOf } from "../payload.js";
-import type { Stored } from "./pages.js";
+import { withoutColours } from "../../../../common/ansi.ts";
+import { nameOfRaster, rasterOf } from "../../../../common/raster.ts";
+import { hexOf, type PayloadForm, textOf } from "../payload.ts";
+import type { Stored } from "./pages.ts";
 
 const LINE_CHARACTERS = 240;
 const LINE_BYTES = 48;

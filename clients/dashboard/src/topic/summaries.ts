@@ -2,9 +2,9 @@
  * Builds one-line summaries of JSON payloads for the message list. Fields whose values change between
  * messages come first.
  */
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
-import { flattenJsonFields } from "../../../../common/fields.js";
-import type { Stored } from "./pages.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
+import { flattenJsonFields } from "../../../../common/fields.ts";
+import type { Stored } from "./pages.ts";
 
 const PAYLOAD_CHARACTERS_MAX = 2_048;
 const LINE_CHARACTERS = 240;

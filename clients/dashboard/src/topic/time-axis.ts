@@ -3,9 +3,9 @@
  * because the browser's clock may be wrong.
  */
 import { useMemo, useRef, useState } from "preact/hooks";
-import type { Span } from "../periods.js";
-import { type ChartExtent, isRange, type Range, sharedTimeAxis } from "../ranges.js";
-import { hashOf, routeOf } from "../route.js";
+import type { Span } from "../periods.ts";
+import { type ChartExtent, isRange, type Range, sharedTimeAxis } from "../ranges.ts";
+import { hashOf, routeOf } from "../route.ts";
 
 /** Selects the time range of all charts on the screen, as a new entry in the browser's history. */
 export function showRange(range: Range): void {

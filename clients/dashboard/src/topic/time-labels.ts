@@ -1,6 +1,6 @@
 /** Formats dates for the axes and captions of charts. The year appears unless it is the current one. */
-import { calendarUnitOf, isoDate, isWhole, periodTitle, type Span } from "../periods.js";
-import { formatClock } from "../time-of-day.js";
+import { calendarUnitOf, isoDate, isWhole, periodTitle, type Span } from "../periods.ts";
+import { formatClock } from "../time-of-day.ts";
 
 const DAY_SECONDS = 86_400;
 

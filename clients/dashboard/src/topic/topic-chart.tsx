@@ -5,26 +5,32 @@
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
-import type { ImportedReadingPage } from "../../../js/src/wire.js";
-import { ChartFoot } from "../alarms/chart-rules.js";
-import { type RatedTopic, read } from "../api.js";
-import { factorText } from "../factor.js";
-import { barUnitOf, hasBars, kindOf, pinOf, unitOf } from "../pins.js";
-import { BARS_DEFAULT_RANGES, defaultRange, FILTER_DEFAULT_RANGE } from "../ranges.js";
-import { hashOf, type Route } from "../route.js";
-import { replaceHash, type ViewProps } from "../view.js";
-import { Chart } from "./chart.js";
-import { BAR_OPTIONS, Choice, ConversionChoice, KIND_OPTIONS, UNIT_CHARACTERS_MAX } from "./chart-options.js";
-import { CsvButton } from "./csv-button.js";
-import { Customize } from "./customize.js";
-import { cut } from "./message.js";
-import { countWithin, newestPage, type Stored } from "./pages.js";
-import { PinButton } from "./pinning.js";
-import { RangeChoice } from "./range-choice.js";
-import { inTurn, pagesOf, queryOf, type TopicSnapshot } from "./requests.js";
-import { useTimeAxis } from "./time-axis.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import type { ImportedReadingPage } from "../../../js/src/wire.ts";
+import { ChartFoot } from "../alarms/chart-rules.tsx";
+import { type RatedTopic, read } from "../api.ts";
+import { factorText } from "../factor.ts";
+import { barUnitOf, hasBars, kindOf, pinOf, unitOf } from "../pins.ts";
+import { BARS_DEFAULT_RANGES, defaultRange, FILTER_DEFAULT_RANGE } from "../ranges.ts";
+import { hashOf, type Route } from "../route.ts";
+import { replaceHash, type ViewProps } from "../view.ts";
+import { Chart } from "./chart.tsx";
+import {
+  BAR_OPTIONS,
+  Choice,
+  ConversionChoice,
+  KIND_OPTIONS,
+  UNIT_CHARACTERS_MAX,
+} from "./chart-options.tsx";
+import { CsvButton } from "./csv-button.tsx";
+import { Customize } from "./customize.tsx";
+import { cut } from "./message.tsx";
+import { countWithin, newestPage, type Stored } from "./pages.ts";
+import { PinButton } from "./pinning.tsx";
+import { RangeChoice } from "./range-choice.tsx";
+import { inTurn, pagesOf, queryOf, type TopicSnapshot } from "./requests.ts";
+import { useTimeAxis } from "./time-axis.ts";
 
 const FIELDS_MAX = 1_000;
 const NAME_CHARACTERS_MAX = 80;

@@ -4,28 +4,28 @@
  */
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
-import { formatBytes, formatCount, formatNumber, formatSpan } from "../../../../common/format.js";
-import { HOME, node, type RatedTopic } from "../api.js";
-import { followLines, type MqttEndpoint } from "../command-lines.js";
-import { Commands } from "../commands.js";
-import type { PayloadForm } from "../payload.js";
-import { isDenied, mayManage, mayMonitor, mayReadTopic, overlaps, remedyFor } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { RetentionLine } from "../retention.js";
-import { hashOf } from "../route.js";
-import { SchemaLine } from "../schemas/schema-line.js";
-import { usePolled } from "../use-polled.js";
-import type { ViewProps } from "../view.js";
-import { Actions } from "./actions.js";
-import { Changes } from "./changes.js";
-import { takenAt } from "./current.js";
-import { isFilter, topicWithin } from "./filters.js";
-import { History, HistoryEnd, receivedOf, Start, useMessageList } from "./history.js";
-import { FormChoice, Moment, Payload } from "./message.js";
-import { Publish } from "./publish.js";
-import { inTurn, POLL_INTERVAL_MS, type TopicSnapshot, watcherOf } from "./requests.js";
-import { clearsRetained } from "./stored.js";
-import { TopicChart } from "./topic-chart.js";
+import { formatBytes, formatCount, formatNumber, formatSpan } from "../../../../common/format.ts";
+import { HOME, node, type RatedTopic } from "../api.ts";
+import { followLines, type MqttEndpoint } from "../command-lines.ts";
+import { Commands } from "../commands.tsx";
+import type { PayloadForm } from "../payload.ts";
+import { isDenied, mayManage, mayMonitor, mayReadTopic, overlaps, remedyFor } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { RetentionLine } from "../retention.tsx";
+import { hashOf } from "../route.ts";
+import { SchemaLine } from "../schemas/schema-line.tsx";
+import { usePolled } from "../use-polled.ts";
+import type { ViewProps } from "../view.ts";
+import { Actions } from "./actions.tsx";
+import { Changes } from "./changes.tsx";
+import { takenAt } from "./current.ts";
+import { isFilter, topicWithin } from "./filters.ts";
+import { History, HistoryEnd, receivedOf, Start, useMessageList } from "./history.tsx";
+import { FormChoice, Moment, Payload } from "./message.tsx";
+import { Publish } from "./publish.tsx";
+import { inTurn, POLL_INTERVAL_MS, type TopicSnapshot, watcherOf } from "./requests.ts";
+import { clearsRetained } from "./stored.ts";
+import { TopicChart } from "./topic-chart.tsx";
 
 export interface TopicPageProps extends ViewProps {
   /** The topic or filter to show. Defaults to the one in the route. */

@@ -3,8 +3,8 @@
  * pointer events. The style sheet leaves vertical swipes to the browser, which then cancels the drag.
  */
 import type UPlot from "uplot";
-import { periodText, roundPeriod } from "../periods.js";
-import { showRange } from "./time-axis.js";
+import { periodText, roundPeriod } from "../periods.ts";
+import { showRange } from "./time-axis.ts";
 
 /** The shortest drag that zooms, in pixels. A shorter one is a click or a tap. */
 const DRAG_PIXELS_MIN = 12;

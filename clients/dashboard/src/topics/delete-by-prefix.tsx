@@ -1,14 +1,14 @@
 /** A dialog that deletes all topics with a given prefix, after previewing what will be deleted. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
-import { removalsText } from "../../../../common/removals.js";
-import { jangada } from "../api.js";
-import { Dialog } from "../dialog.js";
-import { Field, Form, type Values } from "../form.js";
-import { Name } from "../name.js";
-import { Prose } from "../prose.js";
-import { usePolled } from "../use-polled.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
+import { removalsText } from "../../../../common/removals.ts";
+import { jangada } from "../api.ts";
+import { Dialog } from "../dialog.tsx";
+import { Field, Form, type Values } from "../form.tsx";
+import { Name } from "../name.tsx";
+import { Prose } from "../prose.tsx";
+import { usePolled } from "../use-polled.ts";
 
 interface DeleteProps {
   readonly prefix: string;

@@ -4,14 +4,14 @@
  */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
-import { HOME, node } from "../api.js";
-import { publishLines } from "../command-lines.js";
-import { copy } from "../commands.js";
-import { useRunAction } from "../notice.js";
-import { mayFollow, mayManage, topicToWrite } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
-import { usePolled } from "../use-polled.js";
+import { HOME, node } from "../api.ts";
+import { publishLines } from "../command-lines.ts";
+import { copy } from "../commands.tsx";
+import { useRunAction } from "../notice.tsx";
+import { mayFollow, mayManage, topicToWrite } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
 
 interface FirstStepsProps {
   readonly identity: Identity;

@@ -3,11 +3,11 @@
  * creates a topic.
  */
 import type { ComponentChildren, VNode } from "preact";
-import { jangada } from "../api.js";
-import { FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
-import { useRunAction } from "../notice.js";
-import { hashOf, type Route } from "../route.js";
+import { jangada } from "../api.ts";
+import { FormButton } from "../dialog.tsx";
+import { Field, type Values } from "../form.tsx";
+import { useRunAction } from "../notice.tsx";
+import { hashOf, type Route } from "../route.ts";
 
 interface ToolbarProps {
   readonly route: Route;

@@ -1,21 +1,21 @@
 /** The topics as a table, with their rates, sizes and retention, and links to their history. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
-import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.js";
-import { rateColumn, TOPIC } from "../columns.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { mayManage } from "../permissions.js";
-import { limitsOf } from "../retention.js";
-import { hashOf } from "../route.js";
-import { unlessGone } from "../unchanged.js";
-import { usePolled } from "../use-polled.js";
-import type { ViewProps } from "../view.js";
-import { DeleteByPrefix } from "./delete-by-prefix.js";
-import { Toolbar } from "./toolbar.js";
+import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.ts";
+import { rateColumn, TOPIC } from "../columns.tsx";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { mayManage } from "../permissions.ts";
+import { limitsOf } from "../retention.tsx";
+import { hashOf } from "../route.ts";
+import { unlessGone } from "../unchanged.ts";
+import { usePolled } from "../use-polled.ts";
+import type { ViewProps } from "../view.ts";
+import { DeleteByPrefix } from "./delete-by-prefix.tsx";
+import { Toolbar } from "./toolbar.tsx";
 
 const COLUMNS: readonly Column<RatedTopic>[] = [
   TOPIC,

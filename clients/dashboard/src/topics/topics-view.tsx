@@ -4,21 +4,21 @@
  */
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { ChartRules } from "../alarms/chart-rules.js";
-import { Board } from "../board/board.js";
-import { RaisedAlarms } from "../board/raised-alarms.js";
-import { mayManage } from "../permissions.js";
-import { hashOf, type Route } from "../route.js";
-import { Pins } from "../topic/pinning.js";
-import { TopicPage } from "../topic/topic-page.js";
-import { replaceHash, type ViewProps } from "../view.js";
-import { FirstSteps } from "./first-steps.js";
-import { Toolbar } from "./toolbar.js";
-import { TopicList } from "./topic-list.js";
-import { isSideBySide, Tree } from "./tree.js";
-import { topicCount } from "./tree-row.js";
-import { useOutline } from "./use-outline.js";
-import type { TreePage } from "./use-tree.js";
+import { ChartRules } from "../alarms/chart-rules.tsx";
+import { Board } from "../board/board.tsx";
+import { RaisedAlarms } from "../board/raised-alarms.tsx";
+import { mayManage } from "../permissions.ts";
+import { hashOf, type Route } from "../route.ts";
+import { Pins } from "../topic/pinning.tsx";
+import { TopicPage } from "../topic/topic-page.tsx";
+import { replaceHash, type ViewProps } from "../view.ts";
+import { FirstSteps } from "./first-steps.tsx";
+import { Toolbar } from "./toolbar.tsx";
+import { TopicList } from "./topic-list.tsx";
+import { isSideBySide, Tree } from "./tree.tsx";
+import { topicCount } from "./tree-row.tsx";
+import { useOutline } from "./use-outline.ts";
+import type { TreePage } from "./use-tree.ts";
 
 export function TopicsView(props: ViewProps): VNode {
   const { sort, topic } = props.route;

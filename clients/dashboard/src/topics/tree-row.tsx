@@ -3,10 +3,10 @@
  */
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
-import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
-import { nameOfRaster } from "../../../../common/raster.js";
-import type { Preview, TreeRow } from "./use-tree.js";
-import { ROW_PX } from "./viewport.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
+import { nameOfRaster } from "../../../../common/raster.ts";
+import type { Preview, TreeRow } from "./use-tree.ts";
+import { ROW_PX } from "./viewport.ts";
 
 const AGES = [
   ["d", 86_400_000],

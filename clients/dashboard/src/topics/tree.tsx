@@ -1,9 +1,9 @@
 /** The topic tree, with mouse and keyboard navigation that follows the WAI-ARIA tree view pattern. */
 import type { VNode } from "preact";
-import { rowNameOf } from "./folding.js";
-import { Row } from "./tree-row.js";
-import type { Outline } from "./use-outline.js";
-import type { TreeRow } from "./use-tree.js";
+import { rowNameOf } from "./folding.ts";
+import { Row } from "./tree-row.tsx";
+import type { Outline } from "./use-outline.ts";
+import type { TreeRow } from "./use-tree.ts";
 
 /** The number of extra rows rendered above and below the visible rows. */
 const EXTRA_ROWS = 6;

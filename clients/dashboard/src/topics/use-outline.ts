@@ -3,9 +3,9 @@
  * focus.
  */
 import { useLayoutEffect, useState } from "preact/hooks";
-import { folded, revealing, rowNameOf, UNTOUCHED, unfolded } from "./folding.js";
-import { type Tree, type TreeRow, useTree } from "./use-tree.js";
-import { type Geometry, geometryOf, useViewport, type Viewport } from "./viewport.js";
+import { folded, revealing, rowNameOf, UNTOUCHED, unfolded } from "./folding.ts";
+import { type Tree, type TreeRow, useTree } from "./use-tree.ts";
+import { type Geometry, geometryOf, useViewport, type Viewport } from "./viewport.ts";
 
 /**
  * The number of rows prefetched above and below the visible rows, so that a short scroll need not wait for a

@@ -4,11 +4,11 @@
  */
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import type * as Api from "../../../js/src/wire.js";
-import { read } from "../api.js";
-import { useMarkOutdated } from "../outdated.js";
-import { type Failure, failureOf, untilVisible } from "../use-polled.js";
-import type { Folding } from "./folding.js";
+import type * as Api from "../../../js/src/wire.ts";
+import { read } from "../api.ts";
+import { useMarkOutdated } from "../outdated.ts";
+import { type Failure, failureOf, untilVisible } from "../use-polled.ts";
+import type { Folding } from "./folding.ts";
 
 const EVERY_MS = 1_000;
 /**

@@ -2,17 +2,17 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
-import { Fact } from "../cluster.js";
-import { type Consumer, work } from "../consumers/api.js";
-import { type ActionProps, ago, errorText, kindOf, PauseButton, State, spanOf } from "../consumers/parts.js";
-import { WebhookActions } from "../consumers/webhook-buttons.js";
-import { mayManage } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { hashOf, TITLES, type View } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { DeadLetters, FailingJobs } from "./failed-jobs.js";
-import { Settings } from "./settings.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { Fact } from "../cluster.tsx";
+import { type Consumer, work } from "../consumers/api.ts";
+import { type ActionProps, ago, errorText, kindOf, PauseButton, State, spanOf } from "../consumers/parts.tsx";
+import { WebhookActions } from "../consumers/webhook-buttons.tsx";
+import { mayManage } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { hashOf, TITLES, type View } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { DeadLetters, FailingJobs } from "./failed-jobs.tsx";
+import { Settings } from "./settings.tsx";
 
 export function ConsumerPage({
   name,

@@ -1,15 +1,23 @@
 /** The list of consumers, webhooks and bridges. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
-import { type Consumer, HIDDEN, work } from "../consumers/api.js";
-import { ago, FirstCommands, filtersText, kindOf, PauseButton, State, usePaged } from "../consumers/parts.js";
-import { AddWebhook } from "../consumers/webhook-buttons.js";
-import { type Column, columnsFor, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { mayManage } from "../permissions.js";
-import { hashOf } from "../route.js";
-import { LookUp } from "./look-up.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { type Consumer, HIDDEN, work } from "../consumers/api.ts";
+import {
+  ago,
+  FirstCommands,
+  filtersText,
+  kindOf,
+  PauseButton,
+  State,
+  usePaged,
+} from "../consumers/parts.tsx";
+import { AddWebhook } from "../consumers/webhook-buttons.tsx";
+import { type Column, columnsFor, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { mayManage } from "../permissions.ts";
+import { hashOf } from "../route.ts";
+import { LookUp } from "./look-up.tsx";
 
 const FIRST_COMMANDS = {
   "A queue for workers": "consumer add jobs 'jobs/#'",

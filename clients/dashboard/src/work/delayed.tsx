@@ -2,16 +2,16 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber, quoted } from "../../../../common/format.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { type Delayed, work } from "../consumers/api.js";
-import { FirstCommands, spanOf, usePaged } from "../consumers/parts.js";
-import { type Column, columnsFor, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { mayWriteTopic, topicToWrite } from "../permissions.js";
-import { hashOf } from "../route.js";
-import { LookUp } from "./look-up.js";
+import { formatBytes, formatNumber, quoted } from "../../../../common/format.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { type Delayed, work } from "../consumers/api.ts";
+import { FirstCommands, spanOf, usePaged } from "../consumers/parts.tsx";
+import { type Column, columnsFor, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { mayWriteTopic, topicToWrite } from "../permissions.ts";
+import { hashOf } from "../route.ts";
+import { LookUp } from "./look-up.tsx";
 
 /**
  * Describes a schedule's interval or cron expression. Returns `null` for a message that is published only

@@ -2,17 +2,17 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
-import { describePublisher } from "../../../../common/publisher-text.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { deadTopicOf, type FailedJob, work } from "../consumers/api.js";
-import { ago, spanOf, usePaged } from "../consumers/parts.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { shownPayload } from "../payload.js";
-import { mayManage, mayReadTopic } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { hashOf } from "../route.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
+import { describePublisher } from "../../../../common/publisher-text.ts";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { deadTopicOf, type FailedJob, work } from "../consumers/api.ts";
+import { ago, spanOf, usePaged } from "../consumers/parts.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { shownPayload } from "../payload.ts";
+import { mayManage, mayReadTopic } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { hashOf } from "../route.ts";
 
 /**
  * How often a consumer's lists of failing jobs and dead letters reload. The intervals are long because the

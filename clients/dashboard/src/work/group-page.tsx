@@ -2,26 +2,26 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatCount, formatNumber } from "../../../../common/format.js";
-import { dropCauseTexts, endCauseText } from "../../../../common/group-texts.js";
-import type { ShareWorker } from "../../../js/src/wire.js";
-import { Fact } from "../cluster.js";
-import { ConfirmButton } from "../confirm-button.js";
-import { type Group, work } from "../consumers/api.js";
-import { ago } from "../consumers/parts.js";
-import { FormButton } from "../dialog.js";
-import { assertConfirmed, Field, type Values } from "../form.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { useRunAction } from "../notice.js";
-import { mayManage } from "../permissions.js";
-import { Prose } from "../prose.js";
-import { countRemovals, lossText } from "../removals.js";
-import { hashOf, TITLES } from "../route.js";
-import { usePolled } from "../use-polled.js";
-import { DeadLetters, FailingJobs } from "./failed-jobs.js";
-import { SettingsList } from "./settings.js";
-import { backlogText, GroupState, orderText } from "./shares.js";
+import { formatCount, formatNumber } from "../../../../common/format.ts";
+import { dropCauseTexts, endCauseText } from "../../../../common/group-texts.ts";
+import type { ShareWorker } from "../../../js/src/wire.ts";
+import { Fact } from "../cluster.tsx";
+import { ConfirmButton } from "../confirm-button.tsx";
+import { type Group, work } from "../consumers/api.ts";
+import { ago } from "../consumers/parts.tsx";
+import { FormButton } from "../dialog.tsx";
+import { assertConfirmed, Field, type Values } from "../form.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { useRunAction } from "../notice.tsx";
+import { mayManage } from "../permissions.ts";
+import { Prose } from "../prose.tsx";
+import { countRemovals, lossText } from "../removals.ts";
+import { hashOf, TITLES } from "../route.ts";
+import { usePolled } from "../use-polled.ts";
+import { DeadLetters, FailingJobs } from "./failed-jobs.tsx";
+import { SettingsList } from "./settings.tsx";
+import { backlogText, GroupState, orderText } from "./shares.tsx";
 
 export function GroupPage({ name, identity }: { readonly name: string; readonly identity: Identity }): VNode {
   const {

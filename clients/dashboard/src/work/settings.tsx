@@ -1,11 +1,11 @@
 /** Shows a consumer's settings, omitting those that do not apply to its kind or that the user may not see. */
 import { type ComponentChildren, Fragment, type VNode } from "preact";
-import { formatNumber, formatSpan } from "../../../../common/format.js";
-import { PRESETS } from "../../../../common/notification-presets.js";
-import { Tags } from "../access/parts.js";
-import { type Consumer, HIDDEN, type Mapping } from "../consumers/api.js";
-import { kindOf } from "../consumers/parts.js";
-import { Prose } from "../prose.js";
+import { formatNumber, formatSpan } from "../../../../common/format.ts";
+import { PRESETS } from "../../../../common/notification-presets.ts";
+import { Tags } from "../access/parts.tsx";
+import { type Consumer, HIDDEN, type Mapping } from "../consumers/api.ts";
+import { kindOf } from "../consumers/parts.tsx";
+import { Prose } from "../prose.tsx";
 
 /** Maps each setting's label to its value. An array is rendered as code, and an empty value hides the row. */
 type Rows = Readonly<Record<string, string | readonly string[] | false | null | undefined>>;

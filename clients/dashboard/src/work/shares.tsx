@@ -1,13 +1,13 @@
 /** The list of MQTT shared subscriptions, with their order, workers, backlog and drops. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../../common/format.js";
-import { dropCauseTexts } from "../../../../common/group-texts.js";
-import type { Share, ShareGroup, ShareSettings } from "../../../js/src/wire.js";
-import { work } from "../consumers/api.js";
-import { usePaged } from "../consumers/parts.js";
-import { type Column, Grid } from "../grid.js";
-import { Name } from "../name.js";
-import { hashOf } from "../route.js";
+import { formatNumber } from "../../../../common/format.ts";
+import { dropCauseTexts } from "../../../../common/group-texts.ts";
+import type { Share, ShareGroup, ShareSettings } from "../../../js/src/wire.ts";
+import { work } from "../consumers/api.ts";
+import { usePaged } from "../consumers/parts.tsx";
+import { type Column, Grid } from "../grid.tsx";
+import { Name } from "../name.tsx";
+import { hashOf } from "../route.ts";
 
 /** One group of a share name. A row without a group stands for a name's unlisted groups, or says that it has none. */
 interface Row {

@@ -3,15 +3,15 @@
  * consumer or shared subscription.
  */
 import type { VNode } from "preact";
-import { isGroup } from "../consumers/api.js";
-import { mayManage, mayMonitor } from "../permissions.js";
-import { hashOf } from "../route.js";
-import type { ViewProps } from "../view.js";
-import { ConsumerPage } from "./consumer-page.js";
-import { Consumers, OwnConsumers } from "./consumers.js";
-import { DelayedMessages } from "./delayed.js";
-import { GroupPage } from "./group-page.js";
-import { Shares } from "./shares.js";
+import { isGroup } from "../consumers/api.ts";
+import { mayManage, mayMonitor } from "../permissions.ts";
+import { hashOf } from "../route.ts";
+import type { ViewProps } from "../view.ts";
+import { ConsumerPage } from "./consumer-page.tsx";
+import { Consumers, OwnConsumers } from "./consumers.tsx";
+import { DelayedMessages } from "./delayed.tsx";
+import { GroupPage } from "./group-page.tsx";
+import { Shares } from "./shares.tsx";
 
 export function WorkView({ route: { consumer, search }, identity }: ViewProps): VNode {
   if (isGroup(consumer)) return <GroupPage key={consumer} name={consumer} identity={identity} />;

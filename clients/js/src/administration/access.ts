@@ -1,8 +1,8 @@
 /** Manages grants, user limits and token issuers, individually or as one document. */
 
-import { checkOptions } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { warn } from "../base/warnings.js";
+import { checkOptions } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { warn } from "../base/warnings.ts";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -11,9 +11,9 @@ import {
   rowsIn,
   type Send,
   signalOf,
-} from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import type { Optional } from "./consumer-types.js";
+} from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import type { Optional } from "./consumer-types.ts";
 
 export interface Forceable extends Cancellable {
   /** Makes a change that locks the caller out and leaves no administrator, instead of throwing `last_administrator`. */

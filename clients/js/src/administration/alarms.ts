@@ -3,8 +3,8 @@
  * condition.
  */
 
-import { checkOptions, type OptionChecks } from "../base/options.js";
-import { shaped } from "../base/shape.js";
+import { checkOptions, type OptionChecks } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -13,9 +13,9 @@ import {
   rowsIn,
   type Send,
   signalOf,
-} from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import type { Optional, Settable } from "./consumer-types.js";
+} from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import type { Optional, Settable } from "./consumer-types.ts";
 
 /**
  * The settings of an alarm rule. Set either `silent`, a duration such as `"10m"`, or `when`, a condition such

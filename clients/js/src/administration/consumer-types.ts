@@ -1,5 +1,5 @@
 /** Types for a consumer's settings and state. The field names match the HTTP API. */
-import type * as Wire from "../wire.js";
+import type * as Wire from "../wire.ts";
 
 /** Makes every field of `Fields` optional, and allows it to be `undefined`. */
 export type Optional<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | undefined };

@@ -1,10 +1,10 @@
 /** Manages consumers, which include webhooks and bridges, and their failed jobs. */
 
-import type { JangadaError } from "../base/errors.js";
-import { checkOptions } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { consumerPath } from "../jobs/pulling.js";
-import type { Request } from "../requests/exchange.js";
+import type { JangadaError } from "../base/errors.ts";
+import { checkOptions } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { consumerPath } from "../jobs/pulling.ts";
+import type { Request } from "../requests/exchange.ts";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -14,15 +14,15 @@ import {
   paged,
   type Send,
   signalOf,
-} from "../requests/managing.js";
+} from "../requests/managing.ts";
 import type {
   Consumer,
   ConsumerChange,
   ConsumerSettings,
   WebhookTest,
   WebhookTestResult,
-} from "./consumer-types.js";
-import { FailedJobs, type RouteOf } from "./failed-jobs.js";
+} from "./consumer-types.ts";
+import { FailedJobs, type RouteOf } from "./failed-jobs.ts";
 
 export const CONSUMER = { name: "string", filters: "object", lag: "number" } as const;
 

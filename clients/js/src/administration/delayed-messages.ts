@@ -1,9 +1,9 @@
 /** Lists and cancels pending delayed messages and schedules. */
 
-import { checkOptions } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { CANCELLABLE, type Cancellable, paged, type Send } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+import { checkOptions } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { CANCELLABLE, type Cancellable, paged, type Send } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 /** A pending delayed message or schedule. For a schedule, `due` is the time of the next occurrence. */
 export interface WaitingMessage extends Wire.DelayedMessage {}

@@ -1,9 +1,9 @@
 /** Manages deny rules, which take permissions away whatever the grants allow. */
 
-import { shaped } from "../base/shape.js";
-import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import type { Right } from "./access.js";
+import { shaped } from "../base/shape.ts";
+import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import type { Right } from "./access.ts";
 
 export interface DenyRule extends Wire.DenyRule {}
 

@@ -1,13 +1,13 @@
 /** Lists, redrives and discards the failed jobs of consumers and of shared subscriptions. */
 
-import { JangadaError } from "../base/errors.js";
-import { shaped } from "../base/shape.js";
-import { checkedRecord, type PublisherOptions, TopicMessage } from "../messages/message.js";
-import type { Request } from "../requests/exchange.js";
-import { awaitRemoval, type Cancellable, paged, type Send, signalOf } from "../requests/managing.js";
-import { publisherQuery } from "../streams/publisher-option.js";
-import type * as Wire from "../wire.js";
-import type { FailedJob } from "./consumer-types.js";
+import { JangadaError } from "../base/errors.ts";
+import { shaped } from "../base/shape.ts";
+import { checkedRecord, type PublisherOptions, TopicMessage } from "../messages/message.ts";
+import type { Request } from "../requests/exchange.ts";
+import { awaitRemoval, type Cancellable, paged, type Send, signalOf } from "../requests/managing.ts";
+import { publisherQuery } from "../streams/publisher-option.ts";
+import type * as Wire from "../wire.ts";
+import type { FailedJob } from "./consumer-types.ts";
 
 export const JOB = { id: "string", topic: "string", attempts: "number" } as const;
 

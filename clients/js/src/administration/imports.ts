@@ -1,8 +1,8 @@
 /** Imports old readings into a topic's time series, without delivering them to any subscriber. */
 
-import { checkOptions, refuse } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { topicPath } from "../requests/address.js";
+import { checkOptions, refuse } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { topicPath } from "../requests/address.ts";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -11,8 +11,8 @@ import {
   paged,
   type Send,
   signalOf,
-} from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+} from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 export interface ImportedReading extends Wire.ImportedReading {}
 

@@ -1,11 +1,11 @@
 /** Manages retention rules, which set how long the topics that match a filter keep their messages. */
 
-import { checkOptions, type OptionChecks } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import type { Request } from "../requests/exchange.js";
-import { CANCELLABLE, type Cancellable, json } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import type { Settable } from "./consumer-types.js";
+import { checkOptions, type OptionChecks } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import type { Request } from "../requests/exchange.ts";
+import { CANCELLABLE, type Cancellable, json } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import type { Settable } from "./consumer-types.ts";
 
 /** The limits of a retention rule. Omitted limits do not apply. */
 export interface RetentionLimits extends Settable<Omit<Wire.RetentionLimits, "ageMs">> {}

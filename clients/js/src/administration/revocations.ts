@@ -1,8 +1,8 @@
 /** Revokes tokens (JWTs) before they expire, and lists and undoes revocations. */
 
-import { shaped } from "../base/shape.js";
-import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+import { shaped } from "../base/shape.ts";
+import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 /** Selects a user's tokens, or the one token whose `jti` or `uti` is `id`. `user` includes the issuer's prefix. */
 export type RevokedTokens = { readonly issuer: string } & (

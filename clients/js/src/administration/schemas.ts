@@ -1,12 +1,12 @@
 /** Manages the JSON Schemas with which the cluster validates payloads. */
 
-import { JangadaError } from "../base/errors.js";
-import { refuse } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { checkedTopics, type Schema, type TopicDeclaration } from "../messages/schema.js";
-import type { Request } from "../requests/exchange.js";
-import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import { refuse } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { checkedTopics, type Schema, type TopicDeclaration } from "../messages/schema.ts";
+import type { Request } from "../requests/exchange.ts";
+import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 /** The JSON Schema of a topic filter, with the count and the last of the publishes that it has refused. */
 export interface TopicSchema extends Wire.TopicSchema {}

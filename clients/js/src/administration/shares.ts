@@ -1,6 +1,6 @@
 /** Manages MQTT shared subscriptions, which are also called groups, and their failed jobs. */
 
-import { shaped } from "../base/shape.js";
+import { shaped } from "../base/shape.ts";
 import {
   type Cancellable,
   json,
@@ -8,9 +8,9 @@ import {
   paged,
   type Send,
   signalOf,
-} from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import { FailedJobs, type RouteOf } from "./failed-jobs.js";
+} from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import { FailedJobs, type RouteOf } from "./failed-jobs.ts";
 
 export interface ShareSettings {
   /** With "topic", the messages of each key go to one worker, in order. With "none", the workers take turns. */

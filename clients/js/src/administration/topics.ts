@@ -1,8 +1,8 @@
 /** Lists, creates, changes and deletes topics. The first publish also creates a topic. */
 
-import { checkOptions } from "../base/options.js";
-import { type Shape, shaped } from "../base/shape.js";
-import { topicPath } from "../requests/address.js";
+import { checkOptions } from "../base/options.ts";
+import { type Shape, shaped } from "../base/shape.ts";
+import { topicPath } from "../requests/address.ts";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -12,8 +12,8 @@ import {
   paged,
   type Send,
   signalOf,
-} from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+} from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 /**
  * A topic's own retention limits: a maximum age in milliseconds and a maximum size in bytes. An omitted limit

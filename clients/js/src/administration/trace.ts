@@ -1,9 +1,9 @@
 /** Traces a message: asks what became of it at its receivers. */
 
-import { checkOptions, type OptionChecks } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { CANCELLABLE, type Cancellable, type Send } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
+import { checkOptions, type OptionChecks } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { CANCELLABLE, type Cancellable, type Send } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
 
 export interface TraceOptions extends Cancellable {
   /** The message's event id. Defaults to the topic's newest message. */

@@ -1,14 +1,14 @@
 /** Manages users, and the groups that they are in. */
 
-import { hasCode, JangadaError } from "../base/errors.js";
-import type { Lifetime } from "../base/lifetime.js";
-import { checkOptions } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import type { Credentials } from "../credentials/credentials.js";
-import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import { FORCEABLE, type Forceable, logWarnings } from "./access.js";
-import type { Optional } from "./consumer-types.js";
+import { hasCode, JangadaError } from "../base/errors.ts";
+import type { Lifetime } from "../base/lifetime.ts";
+import { checkOptions } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import { FORCEABLE, type Forceable, logWarnings } from "./access.ts";
+import type { Optional } from "./consumer-types.ts";
 
 export interface User extends Wire.User {}
 

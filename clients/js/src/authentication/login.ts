@@ -1,16 +1,16 @@
 /** Logs a browser in and out with a session cookie, and fetches the client's identity from a node. */
 
-import { JangadaError } from "../base/errors.js";
-import { type Shape, shaped } from "../base/shape.js";
-import { page } from "../browser/page.js";
-import { type Credentials, usesCookie } from "../credentials/credentials.js";
-import { ask } from "../requests/ask.js";
-import type { Request } from "../requests/exchange.js";
-import type { Cancellable } from "../requests/managing.js";
-import type { Nodes } from "../requests/nodes.js";
-import { announceLoginChange } from "../tabs/login-changes.js";
-import type * as Wire from "../wire.js";
-import { AFTER_EARLIER, type Writer } from "../writes/writer.js";
+import { JangadaError } from "../base/errors.ts";
+import { type Shape, shaped } from "../base/shape.ts";
+import { page } from "../browser/page.ts";
+import { type Credentials, usesCookie } from "../credentials/credentials.ts";
+import { ask } from "../requests/ask.ts";
+import type { Request } from "../requests/exchange.ts";
+import type { Cancellable } from "../requests/managing.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { announceLoginChange } from "../tabs/login-changes.ts";
+import type * as Wire from "../wire.ts";
+import { AFTER_EARLIER, type Writer } from "../writes/writer.ts";
 
 /** The user that a client is authenticated as, with that user's groups and permissions. */
 export interface Identity extends Wire.Identity {}

@@ -3,22 +3,22 @@
  * credentials.
  */
 
-import { JangadaError } from "../base/errors.js";
-import { type OptionChecks, refuse } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import type { Credentials } from "../credentials/credentials.js";
-import type { PublisherOptions } from "../messages/message.js";
-import { ask } from "../requests/ask.js";
-import { CANCELLABLE, type Cancellable } from "../requests/managing.js";
-import type { Nodes } from "../requests/nodes.js";
-import { publisherQuery } from "../streams/publisher-option.js";
+import { JangadaError } from "../base/errors.ts";
+import { type OptionChecks, refuse } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import type { PublisherOptions } from "../messages/message.ts";
+import { ask } from "../requests/ask.ts";
+import { CANCELLABLE, type Cancellable } from "../requests/managing.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { publisherQuery } from "../streams/publisher-option.ts";
 import {
   checkPresence,
   type PresenceOptions,
   presenceFields,
   timeInQuery,
-} from "../streams/stream-options.js";
-import type * as Wire from "../wire.js";
+} from "../streams/stream-options.ts";
+import type * as Wire from "../wire.ts";
 
 export interface Ticket extends Wire.Ticket {}
 

@@ -2,7 +2,7 @@
  * The client's error class, which has a stable code for each kind of failure, and helpers that classify HTTP
  * and network errors.
  */
-import type * as Wire from "../wire.js";
+import type * as Wire from "../wire.ts";
 
 /**
  * Codes that the client itself produces. All others come from a node and are listed in

@@ -2,8 +2,8 @@
  * Tracks a client's subscriptions, `consume` loops and in-flight requests, so that closing the client leaves
  * no connections or timers behind.
  */
-import { JangadaError } from "./errors.js";
-import { pause, TIMER_MS_MAX } from "./retry.js";
+import { JangadaError } from "./errors.ts";
+import { pause, TIMER_MS_MAX } from "./retry.ts";
 
 export interface CloseOptions {
   /**

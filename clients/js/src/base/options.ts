@@ -3,8 +3,8 @@
  * `{ expiresSeconds: 30 }` would otherwise publish a message that never expires. Unknown names that resemble
  * no real option are allowed, because applications often pass objects that also hold their own settings.
  */
-import { JangadaError } from "./errors.js";
-import { warn } from "./warnings.js";
+import { JangadaError } from "./errors.ts";
+import { warn } from "./warnings.ts";
 
 const typed = (value: unknown, ...types: readonly string[]): boolean => types.includes(typeof value);
 

@@ -1,7 +1,7 @@
 /**
  * A retry loop, and exponential backoff with full jitter so that clients do not all retry at the same time.
  */
-import { JangadaError, withUnknownOutcome } from "./errors.js";
+import { JangadaError, withUnknownOutcome } from "./errors.ts";
 
 export interface RetryPolicy {
   /**

@@ -2,7 +2,7 @@
  * Validates the fields of a response, so that a malformed response fails immediately instead of causing an
  * `undefined` much later.
  */
-import { JangadaError } from "./errors.js";
+import { JangadaError } from "./errors.ts";
 
 type Kind<Value> = Value extends string
   ? "string"

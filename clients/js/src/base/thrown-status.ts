@@ -1,5 +1,5 @@
 /** Interprets what an application's function throws when it fetches a token, a ticket or a URL. */
-import { JangadaError } from "./errors.js";
+import { JangadaError } from "./errors.ts";
 
 /** Client errors that a retry can fix. A proxy may respond with 404 during a deploy. */
 const TEMPORARY_STATUSES: ReadonlySet<number> = new Set([404, 408, 429]);

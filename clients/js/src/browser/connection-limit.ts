@@ -3,8 +3,8 @@
  * browser queues further requests without telling the page.
  */
 
-import { warn } from "../base/warnings.js";
-import { page } from "./page.js";
+import { warn } from "../base/warnings.ts";
+import { page } from "./page.ts";
 
 const CONNECTIONS_MAX = 6;
 const REMEDY = "use one token instead of several tickets, or serve HTTPS, which uses HTTP/2";

@@ -2,7 +2,7 @@
  * Finds the likely cause of a network error in a browser, which gives a page the same `TypeError` for a
  * stopped server, a missing CORS header and a blocked request.
  */
-import { page } from "./page.js";
+import { page } from "./page.ts";
 
 /** The longest header that common proxies, such as nginx, accept by default. */
 const PROXY_HEADER_BYTES_MAX = 8_000;

@@ -1,5 +1,5 @@
 /** Tells the client when its page is being left, which is the last moment to start a request. */
-import { page } from "./page.js";
+import { page } from "./page.ts";
 
 /** How many bytes a page may have in requests that outlive it (WHATWG Fetch, `keepalive`). */
 export const KEEPALIVE_BYTES_MAX = 64 * 1_024;

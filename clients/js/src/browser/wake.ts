@@ -2,7 +2,7 @@
  * Tells when a page may have been asleep. Its connections may then be dead without any error, and its timers have
  * stood still, so only the wall clock shows how long they have been silent.
  */
-import { page } from "./page.js";
+import { page } from "./page.ts";
 
 /** A connection that has been silent for this long has missed a heartbeat, which a node sends every 15 s. */
 const HEARTBEAT_MS_MAX = 20_000;

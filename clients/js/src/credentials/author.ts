@@ -3,10 +3,10 @@
  * next token provably names another user.
  */
 
-import { JangadaError, throwAfterRenewal } from "../base/errors.js";
-import type { Callers, NamedToken, Period } from "./callers.js";
-import { type Credentials, type Token, usesCookie } from "./credentials.js";
-import { fetchToken } from "./token-function.js";
+import { JangadaError, throwAfterRenewal } from "../base/errors.ts";
+import type { Callers, NamedToken, Period } from "./callers.ts";
+import { type Credentials, type Token, usesCookie } from "./credentials.ts";
+import { fetchToken } from "./token-function.ts";
 
 type TokenFunction = Exclude<Token, string>;
 

@@ -3,8 +3,8 @@
  * users, with a `token` or `fetch` function that reads the current user from `AsyncLocalStorage`.
  */
 
-import { page } from "../browser/page.js";
-import { type Credentials, type Token, usesCookie } from "./credentials.js";
+import { page } from "../browser/page.ts";
+import { type Credentials, type Token, usesCookie } from "./credentials.ts";
 
 /** A token, and what it says about its user. The client cannot verify that. */
 export interface NamedToken {

@@ -1,5 +1,5 @@
 /** The client's credential types, and pure functions that build the `Authorization` header from them. */
-import { JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.ts";
 
 /**
  * A token for `Authorization: Bearer`, or a function that returns one for each call. If the node rejects

@@ -1,6 +1,6 @@
 /** Calls the application's token function, which may be slow or fail because it uses the network. */
-import { JangadaError } from "../base/errors.js";
-import { thrownFailure } from "../base/thrown-status.js";
+import { JangadaError } from "../base/errors.ts";
+import { thrownFailure } from "../base/thrown-status.ts";
 
 const TOKEN_MS_MAX = 12_000;
 

@@ -1,20 +1,20 @@
 /** Reads stored and retained messages, with automatic pagination. */
 
-import { refuse } from "../base/options.js";
-import { shaped } from "../base/shape.js";
+import { refuse } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
 import {
   checkedRecord,
   type MessageRecord,
   type PublisherOptions,
   TopicMessage,
-} from "../messages/message.js";
-import { type Query, topicPath } from "../requests/address.js";
-import type { Request } from "../requests/exchange.js";
-import type { Cancellable } from "../requests/managing.js";
-import { publisherQuery } from "../streams/publisher-option.js";
-import { type Gap, gapError } from "../streams/stream-item.js";
-import { isReplay, type ReplayOptions, replayQuery, timeInQuery } from "../streams/stream-options.js";
-import type * as Wire from "../wire.js";
+} from "../messages/message.ts";
+import { type Query, topicPath } from "../requests/address.ts";
+import type { Request } from "../requests/exchange.ts";
+import type { Cancellable } from "../requests/managing.ts";
+import { publisherQuery } from "../streams/publisher-option.ts";
+import { type Gap, gapError } from "../streams/stream-item.ts";
+import { isReplay, type ReplayOptions, replayQuery, timeInQuery } from "../streams/stream-options.ts";
+import type * as Wire from "../wire.ts";
 
 export interface RangeOptions extends ReplayOptions {
   /**

@@ -1,11 +1,11 @@
 /** Time series queries, which aggregate a topic's numeric values per time step. */
 
-import { shaped } from "../base/shape.js";
-import { topicPath } from "../requests/address.js";
-import type { Request } from "../requests/exchange.js";
-import type { Cancellable } from "../requests/managing.js";
-import type * as Wire from "../wire.js";
-import { type RangeOptions, rangeQuery } from "./history.js";
+import { shaped } from "../base/shape.ts";
+import { topicPath } from "../requests/address.ts";
+import type { Request } from "../requests/exchange.ts";
+import type { Cancellable } from "../requests/managing.ts";
+import type * as Wire from "../wire.ts";
+import { type RangeOptions, rangeQuery } from "./history.ts";
 
 export interface SeriesOptions extends RangeOptions, Cancellable {
   /**

@@ -1,12 +1,12 @@
 /** Implements `Jangada.consume` and `consumeBatches`, which pull a consumer's jobs from any of the client's nodes. */
 
-import { isRetryable } from "../base/errors.js";
-import { closedError, type Lifetime } from "../base/lifetime.js";
-import { checkOptions, type OptionChecks, refuse } from "../base/options.js";
-import { fullJitterMs } from "../base/retry.js";
-import type { Credentials } from "../credentials/credentials.js";
-import type { AnyTopics } from "../messages/declared-types.js";
-import { type PublisherOptions, TopicMessage } from "../messages/message.js";
+import { isRetryable } from "../base/errors.ts";
+import { closedError, type Lifetime } from "../base/lifetime.ts";
+import { checkOptions, type OptionChecks, refuse } from "../base/options.ts";
+import { fullJitterMs } from "../base/retry.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import type { AnyTopics } from "../messages/declared-types.ts";
+import { type PublisherOptions, TopicMessage } from "../messages/message.ts";
 import {
   type AnySchema,
   consoleReporter,
@@ -17,31 +17,31 @@ import {
   type Schema,
   type TopicDeclaration,
   type WithSchema,
-} from "../messages/schema.js";
+} from "../messages/schema.ts";
 import {
   type DeclaredMessages,
   type PayloadOf,
   withDeclared,
   withDeclaredMessages,
-} from "../publishing/declared-writes.js";
-import type { Delayed, DelayOptions, NoDelay } from "../publishing/delays.js";
-import type { Payload, Published, PublishOptions } from "../publishing/publishing.js";
+} from "../publishing/declared-writes.ts";
+import type { Delayed, DelayOptions, NoDelay } from "../publishing/delays.ts";
+import type { Payload, Published, PublishOptions } from "../publishing/publishing.ts";
 import {
   type AnyPublish,
   type Conditional,
   PUBLISH_OPTIONS,
   type Transaction,
-} from "../publishing/transactions.js";
-import { askAt } from "../requests/ask.js";
-import { RESPONSE_MS_MAX } from "../requests/exchange.js";
-import type { Send } from "../requests/managing.js";
-import type { Nodes } from "../requests/nodes.js";
-import type { ConnectionState } from "../streams/follow.js";
-import { publisherQuery } from "../streams/publisher-option.js";
-import type { Writer } from "../writes/writer.js";
-import { JobCalls } from "./job-calls.js";
-import { PullCoordinator } from "./pull-coordinator.js";
-import { consumerPath, type HeldJob, type JobSource, pullBatches } from "./pulling.js";
+} from "../publishing/transactions.ts";
+import { askAt } from "../requests/ask.ts";
+import { RESPONSE_MS_MAX } from "../requests/exchange.ts";
+import type { Send } from "../requests/managing.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import type { ConnectionState } from "../streams/follow.ts";
+import { publisherQuery } from "../streams/publisher-option.ts";
+import type { Writer } from "../writes/writer.ts";
+import { JobCalls } from "./job-calls.ts";
+import { PullCoordinator } from "./pull-coordinator.ts";
+import { consumerPath, type HeldJob, type JobSource, pullBatches } from "./pulling.ts";
 
 export interface ConsumeOptions extends PublisherOptions {
   /**

@@ -3,10 +3,10 @@
  * order in which the worker called them.
  */
 
-import { hasCode, JangadaError } from "../base/errors.js";
-import type { Lifetime } from "../base/lifetime.js";
-import type { Delayed } from "../publishing/delays.js";
-import type { CallOptions, Published } from "../publishing/publishing.js";
+import { hasCode, JangadaError } from "../base/errors.ts";
+import type { Lifetime } from "../base/lifetime.ts";
+import type { Delayed } from "../publishing/delays.ts";
+import type { CallOptions, Published } from "../publishing/publishing.ts";
 import {
   type Ask,
   commit,
@@ -15,12 +15,12 @@ import {
   type Transaction,
   type TransactionMessage,
   transactionRequest,
-} from "../publishing/transactions.js";
-import { TIMEOUT_MS } from "../requests/ask.js";
-import type { Request } from "../requests/exchange.js";
-import type { Writer } from "../writes/writer.js";
-import { type JobAck, retryThroughOutage } from "./leases.js";
-import type { HeldJob } from "./pulling.js";
+} from "../publishing/transactions.ts";
+import { TIMEOUT_MS } from "../requests/ask.ts";
+import type { Request } from "../requests/exchange.ts";
+import type { Writer } from "../writes/writer.ts";
+import { type JobAck, retryThroughOutage } from "./leases.ts";
+import type { HeldJob } from "./pulling.ts";
 
 export class JobCalls {
   readonly #held: HeldJob;

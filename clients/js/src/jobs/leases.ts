@@ -2,11 +2,11 @@
  * Manages the jobs that a worker holds: extends their leases until they are acknowledged, and sends the
  * acknowledgements in batches.
  */
-import { hasCode, isRetryable, JangadaError } from "../base/errors.js";
-import { pause } from "../base/retry.js";
-import { shaped } from "../base/shape.js";
-import type { MessageRecord } from "../messages/message.js";
-import type * as Wire from "../wire.js";
+import { hasCode, isRetryable, JangadaError } from "../base/errors.ts";
+import { pause } from "../base/retry.ts";
+import { shaped } from "../base/shape.ts";
+import type { MessageRecord } from "../messages/message.ts";
+import type * as Wire from "../wire.ts";
 
 type Outcome = Exclude<keyof Wire.Acknowledgement, "extend">;
 

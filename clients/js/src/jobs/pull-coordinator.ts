@@ -5,8 +5,8 @@
  * worker. Another crash would also fail every job running beside it, and each job has only a limited number
  * of attempts.
  */
-import { Condition } from "../base/condition.js";
-import { pause } from "../base/retry.js";
+import { Condition } from "../base/condition.ts";
+import { pause } from "../base/retry.ts";
 
 /**
  * How long a worker waits for its pending job fetches before it starts a job that may crash it. Jobs that

@@ -3,13 +3,13 @@
  * jobs that it holds.
  */
 
-import { JangadaError } from "../base/errors.js";
-import { pause } from "../base/retry.js";
-import { shaped } from "../base/shape.js";
-import { checkedRecord } from "../messages/message.js";
-import type * as Wire from "../wire.js";
-import { EXTENSIONS_PER_LEASE, type JobAck, type Lease, Leases, RELEASE, type SendAcks } from "./leases.js";
-import { PullCoordinator, type PullTurn } from "./pull-coordinator.js";
+import { JangadaError } from "../base/errors.ts";
+import { pause } from "../base/retry.ts";
+import { shaped } from "../base/shape.ts";
+import { checkedRecord } from "../messages/message.ts";
+import type * as Wire from "../wire.ts";
+import { EXTENSIONS_PER_LEASE, type JobAck, type Lease, Leases, RELEASE, type SendAcks } from "./leases.ts";
+import { PullCoordinator, type PullTurn } from "./pull-coordinator.ts";
 
 /**
  * The interface through which a worker fetches and acknowledges a consumer's jobs, and reports connection

@@ -2,7 +2,7 @@
  * Does in the compiler what `TopicDeclaration.match` does at run time. A name may also be a filter or a template, so
  * the result is the union of all declared filters that can apply. It includes `undefined` if possibly none does.
  */
-import type { OutputOf, TopicDeclaration } from "./schema.js";
+import type { OutputOf, TopicDeclaration } from "./schema.ts";
 
 /**
  * Stands for the declaration of a client whose topics the compiler does not know. Every client can be assigned to such

@@ -1,6 +1,6 @@
 /** Builds the declaration of an app's topics. A bundle that declares none leaves this file out. */
-import { JangadaError } from "../base/errors.js";
-import { checkSchema, type Schema, type TopicDeclaration } from "./schema.js";
+import { JangadaError } from "../base/errors.ts";
+import { checkSchema, type Schema, type TopicDeclaration } from "./schema.ts";
 
 /** Matches a filter whose wildcards are whole levels, with `#` last, and which is not under the broker's `$`. */
 const FILTER = /^(?!\$|$)(?:(?:\+|[^/+#]*)\/)*(?:[+#]|[^/+#]*)$/;

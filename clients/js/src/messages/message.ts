@@ -1,8 +1,8 @@
 /**
  * The message class that subscribers receive, and the parsing of message records from streams and history.
  */
-import { JangadaError } from "../base/errors.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import type * as Wire from "../wire.ts";
 
 /** A message in the JSON format that a node sends. */
 export interface MessageRecord extends Wire.Envelope {}

@@ -1,7 +1,7 @@
 /** Validates outgoing and incoming payloads against a user-supplied schema. */
-import { JangadaError, type SchemaIssue } from "../base/errors.js";
-import type { Cancellable } from "../requests/managing.js";
-import type { TopicMessage } from "./message.js";
+import { JangadaError, type SchemaIssue } from "../base/errors.ts";
+import type { Cancellable } from "../requests/managing.ts";
+import type { TopicMessage } from "./message.ts";
 
 /**
  * A validator that follows Standard Schema 1 (standardschema.dev), as those of zod, Valibot and ArkType do.

@@ -1,5 +1,5 @@
 /** Safely builds topics and filters from untrusted input. */
-import { JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.ts";
 
 /**
  * Matches values that are unsafe as a topic level: empty, starting with `$` (reserved for the broker), or

@@ -1,7 +1,7 @@
 /** Decides how many of a topic's waiting publishes go into the next request. */
 
-import { isUnloading, keepaliveBudget } from "../browser/page-unload.js";
-import type { Write } from "../writes/write.js";
+import { isUnloading, keepaliveBudget } from "../browser/page-unload.ts";
+import type { Write } from "../writes/write.ts";
 import {
   BATCH_BYTES_MAX,
   fitsRecord,
@@ -9,8 +9,8 @@ import {
   type RateLimit,
   recordBytes,
   separateLineBytes,
-} from "./publish-records.js";
-import type { Publish } from "./publishing.js";
+} from "./publish-records.ts";
+import type { Publish } from "./publishing.ts";
 
 export const BATCH_MESSAGES_MAX = 1_000;
 

@@ -6,18 +6,18 @@
  * keys, which a key for each message would use up in seconds.
  */
 
-import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.js";
-import { topicPath } from "../requests/address.js";
-import type { Request } from "../requests/exchange.js";
-import type { Waiting } from "./batch-plan.js";
+import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.ts";
+import { topicPath } from "../requests/address.ts";
+import type { Request } from "../requests/exchange.ts";
+import type { Waiting } from "./batch-plan.ts";
 import {
   type BatchResponse,
   recordsRequest,
   resultsIn,
   separateRequest,
   separateResultsIn,
-} from "./publish-records.js";
-import { type Published, publishedIn } from "./publishing.js";
+} from "./publish-records.ts";
+import { type Published, publishedIn } from "./publishing.ts";
 
 /** A publish that has its token and its request. */
 export interface Message extends Waiting {

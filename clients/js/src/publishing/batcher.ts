@@ -3,20 +3,20 @@
  * it. No message waits for a batch to fill.
  */
 
-import { hasCode, isRetryable, JangadaError } from "../base/errors.js";
-import { page } from "../browser/page.js";
-import { afterMicrotasks, isUnloading, keepaliveBudget } from "../browser/page-unload.js";
-import { askAt } from "../requests/ask.js";
-import { byteLength } from "../requests/exchange.js";
-import type { Nodes } from "../requests/nodes.js";
-import { type AttemptSignals, Retries } from "../writes/retries.js";
-import { unsentReason, type Write } from "../writes/write.js";
-import type { WriteQueue } from "../writes/write-queue.js";
-import { Batch, type Message, mayBeStored, settle } from "./batch.js";
-import { areUniform, BATCH_MESSAGES_MAX, batchLength, canShareCredentials } from "./batch-plan.js";
-import { fitsRecord, needsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
-import { type Publish, type Published, randomKey } from "./publishing.js";
-import { mayBePublished } from "./requesting.js";
+import { hasCode, isRetryable, JangadaError } from "../base/errors.ts";
+import { page } from "../browser/page.ts";
+import { afterMicrotasks, isUnloading, keepaliveBudget } from "../browser/page-unload.ts";
+import { askAt } from "../requests/ask.ts";
+import { byteLength } from "../requests/exchange.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { type AttemptSignals, Retries } from "../writes/retries.ts";
+import { unsentReason, type Write } from "../writes/write.ts";
+import type { WriteQueue } from "../writes/write-queue.ts";
+import { Batch, type Message, mayBeStored, settle } from "./batch.ts";
+import { areUniform, BATCH_MESSAGES_MAX, batchLength, canShareCredentials } from "./batch-plan.ts";
+import { fitsRecord, needsRecord, type RateLimit, UNLIMITED } from "./publish-records.ts";
+import { type Publish, type Published, randomKey } from "./publishing.ts";
+import { mayBePublished } from "./requesting.ts";
 
 /** The rate limit that is assumed until a node reports the real one. It keeps the first batch small. */
 const ASSUMED_LIMIT: RateLimit = { publishesPerSecond: 16, bytesPerSecond: 0 };

@@ -5,7 +5,7 @@
  * it waited only before retries, the client that just succeeded would start again at once and starve the
  * others.
  */
-import { pause } from "../base/retry.js";
+import { pause } from "../base/retry.ts";
 
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;

@@ -1,8 +1,8 @@
 /** Gives the payloads that are written to declared topics their types and their schemas. */
-import type { FiltersOf } from "../messages/declared-types.js";
-import type { AnySchema, InputOf, TopicDeclaration, WithSchema } from "../messages/schema.js";
-import type { Payload } from "./publishing.js";
-import type { Transaction } from "./transactions.js";
+import type { FiltersOf } from "../messages/declared-types.ts";
+import type { AnySchema, InputOf, TopicDeclaration, WithSchema } from "../messages/schema.ts";
+import type { Payload } from "./publishing.ts";
+import type { Transaction } from "./transactions.ts";
 
 /** The input type of the schema that is declared for `Topic`, or `Otherwise` if the topic may be undeclared. */
 export type PayloadOf<Declared extends TopicDeclaration, Topic, Otherwise = Payload> = InputFor<

@@ -1,11 +1,11 @@
 /** The options and result of a delayed publish. */
 
-import { JangadaError } from "../base/errors.js";
-import type { OptionChecks } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import type { Query } from "../requests/address.js";
-import type { Request } from "../requests/exchange.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import type { OptionChecks } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import type { Query } from "../requests/address.ts";
+import type { Request } from "../requests/exchange.ts";
+import type * as Wire from "../wire.ts";
 
 type Start =
   | {

@@ -1,12 +1,12 @@
 /** Combines single publishes to one topic into a request for `POST /topics/:topic/records`. */
 
-import { JangadaError } from "../base/errors.js";
-import { shaped } from "../base/shape.js";
-import { isUnloading } from "../browser/page-unload.js";
-import { topicPath } from "../requests/address.js";
-import { byteLength, type Request } from "../requests/exchange.js";
-import type * as Wire from "../wire.js";
-import { base64Of, type Publish, type Published, publishedIn, randomKey } from "./publishing.js";
+import { JangadaError } from "../base/errors.ts";
+import { shaped } from "../base/shape.ts";
+import { isUnloading } from "../browser/page-unload.ts";
+import { topicPath } from "../requests/address.ts";
+import { byteLength, type Request } from "../requests/exchange.ts";
+import type * as Wire from "../wire.ts";
+import { base64Of, type Publish, type Published, publishedIn, randomKey } from "./publishing.ts";
 
 /** The maximum size of a combined request. It is below 1 MiB, the default body limit of nginx. */
 export const BATCH_BYTES_MAX = 768 * 1_024;

@@ -1,11 +1,11 @@
 /** Implements the client's methods that publish: chooses each one's route, and sends it in call order. */
 
-import { refuse } from "../base/options.js";
-import type { AnySchema, TopicDeclaration } from "../messages/schema.js";
-import { topicPath } from "../requests/address.js";
-import type { WaitOptions, Writer } from "../writes/writer.js";
-import { Batcher } from "./batcher.js";
-import { withDeclared, withDeclaredMessages } from "./declared-writes.js";
+import { refuse } from "../base/options.ts";
+import type { AnySchema, TopicDeclaration } from "../messages/schema.ts";
+import { topicPath } from "../requests/address.ts";
+import type { WaitOptions, Writer } from "../writes/writer.ts";
+import { Batcher } from "./batcher.ts";
+import { withDeclared, withDeclaredMessages } from "./declared-writes.ts";
 import {
   cancelRequest,
   type Delayed,
@@ -15,7 +15,7 @@ import {
   isDelayed,
   isScheduled,
   type NoDelay,
-} from "./delays.js";
+} from "./delays.ts";
 import {
   type BatchOptions,
   batchIn,
@@ -28,7 +28,7 @@ import {
   publishedIn,
   publishLines,
   publishOne,
-} from "./publishing.js";
+} from "./publishing.ts";
 import {
   type AnyPublish,
   type Committed,
@@ -38,7 +38,7 @@ import {
   queuesOf,
   type Transaction,
   transactionRequest,
-} from "./transactions.js";
+} from "./transactions.ts";
 
 export type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 

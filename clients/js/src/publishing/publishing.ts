@@ -1,12 +1,12 @@
 /** Builds publish requests from payloads and options. Does no I/O except for reading file payloads. */
 
-import { JangadaError } from "../base/errors.js";
-import type { OptionChecks } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import { type AnySchema, outputOf, type Schema, valueIn } from "../messages/schema.js";
-import type { Query } from "../requests/address.js";
-import type { Request } from "../requests/exchange.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import type { OptionChecks } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import { type AnySchema, outputOf, type Schema, valueIn } from "../messages/schema.ts";
+import type { Query } from "../requests/address.ts";
+import type { Request } from "../requests/exchange.ts";
+import type * as Wire from "../wire.ts";
 
 /**
  * A message payload. Strings, bytes and files are sent unchanged, and any other value as JSON

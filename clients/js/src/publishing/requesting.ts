@@ -3,15 +3,15 @@
  * certainly was not published.
  */
 
-import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.js";
-import type { OptionChecks } from "../base/options.js";
-import type { Author } from "../credentials/author.js";
-import { checked, checkSchema, type Schema } from "../messages/schema.js";
-import { withFailover } from "../requests/ask.js";
-import { Exchange, RESPONSE_MS_MAX, type Request } from "../requests/exchange.js";
-import type { Nodes } from "../requests/nodes.js";
-import { queueTimeout } from "../writes/write.js";
-import { AFTER_EARLIER, type Writer } from "../writes/writer.js";
+import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.ts";
+import type { OptionChecks } from "../base/options.ts";
+import type { Author } from "../credentials/author.ts";
+import { checked, checkSchema, type Schema } from "../messages/schema.ts";
+import { withFailover } from "../requests/ask.ts";
+import { Exchange, RESPONSE_MS_MAX, type Request } from "../requests/exchange.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { queueTimeout } from "../writes/write.ts";
+import { AFTER_EARLIER, type Writer } from "../writes/writer.ts";
 import {
   base64Of,
   type CallOptions,
@@ -19,7 +19,7 @@ import {
   type Publish,
   type PublishOptions,
   publishOne,
-} from "./publishing.js";
+} from "./publishing.ts";
 
 export interface RequestOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal" | "ordered"> {

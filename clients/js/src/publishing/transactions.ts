@@ -4,12 +4,12 @@
  * A single publish with a precondition or a recurring schedule is also sent as a transaction.
  */
 
-import { JangadaError } from "../base/errors.js";
-import { checkOptions, type OptionChecks, refuse } from "../base/options.js";
-import { shaped } from "../base/shape.js";
-import type { AnySchema, Schema, Written } from "../messages/schema.js";
-import type { Request } from "../requests/exchange.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import { checkOptions, type OptionChecks, refuse } from "../base/options.ts";
+import { shaped } from "../base/shape.ts";
+import type { AnySchema, Schema, Written } from "../messages/schema.ts";
+import type { Request } from "../requests/exchange.ts";
+import type * as Wire from "../wire.ts";
 import {
   DELAY_OPTIONS,
   type Delayed,
@@ -18,7 +18,7 @@ import {
   delayQuery,
   isDelayed,
   type NoDelay,
-} from "./delays.js";
+} from "./delays.ts";
 import {
   base64Of,
   CALL_OPTIONS,
@@ -31,7 +31,7 @@ import {
   type Published,
   type PublishOptions,
   publishedIn,
-} from "./publishing.js";
+} from "./publishing.ts";
 
 /**
  * Sends a request with the client's credentials, retries for up to `timeoutMs`, and returns the parsed JSON

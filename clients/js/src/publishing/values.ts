@@ -1,16 +1,16 @@
 /** Key-value operations on a topic's retained message: read, merge patch, and compare-and-swap update. */
 
-import { hasCode, JangadaError } from "../base/errors.js";
-import { type OptionChecks, refuse } from "../base/options.js";
-import { pause } from "../base/retry.js";
-import type { RetainedOptions } from "../history/history.js";
-import { checkedRecord, type MessageRecord, TopicMessage } from "../messages/message.js";
-import { type AnySchema, checkSchema, outputOf } from "../messages/schema.js";
-import { topicPath } from "../requests/address.js";
-import { TIMEOUT_MS } from "../requests/ask.js";
-import type { Request } from "../requests/exchange.js";
-import { publisherQuery } from "../streams/publisher-option.js";
-import type { ContentionBackoff } from "./contention-backoff.js";
+import { hasCode, JangadaError } from "../base/errors.ts";
+import { type OptionChecks, refuse } from "../base/options.ts";
+import { pause } from "../base/retry.ts";
+import type { RetainedOptions } from "../history/history.ts";
+import { checkedRecord, type MessageRecord, TopicMessage } from "../messages/message.ts";
+import { type AnySchema, checkSchema, outputOf } from "../messages/schema.ts";
+import { topicPath } from "../requests/address.ts";
+import { TIMEOUT_MS } from "../requests/ask.ts";
+import type { Request } from "../requests/exchange.ts";
+import { publisherQuery } from "../streams/publisher-option.ts";
+import type { ContentionBackoff } from "./contention-backoff.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -20,7 +20,7 @@ import {
   type MessageOptions,
   publishedIn,
   randomKey,
-} from "./publishing.js";
+} from "./publishing.ts";
 import {
   type Ask,
   type Conditional,
@@ -28,7 +28,7 @@ import {
   commit,
   onlyResult,
   transactionRequest,
-} from "./transactions.js";
+} from "./transactions.ts";
 
 export interface PatchOptions extends Conditional, CallOptions, Pick<MessageOptions, "expiresSeconds"> {}
 

@@ -1,5 +1,5 @@
 /** Builds the URLs of a node's routes. */
-import { JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.ts";
 
 /**
  * URL query parameters. `undefined` and `false` values are omitted, and an array repeats the parameter for

@@ -3,12 +3,12 @@
  * timeout expires.
  */
 
-import { isRetryable, JangadaError } from "../base/errors.js";
-import { fullJitterMs, retrying } from "../base/retry.js";
-import type { Author } from "../credentials/author.js";
-import { ESCAPED_SLASH_ERRORS, withoutSlashes } from "./address.js";
-import { Exchange, type Request } from "./exchange.js";
-import type { Nodes } from "./nodes.js";
+import { isRetryable, JangadaError } from "../base/errors.ts";
+import { fullJitterMs, retrying } from "../base/retry.ts";
+import type { Author } from "../credentials/author.ts";
+import { ESCAPED_SLASH_ERRORS, withoutSlashes } from "./address.ts";
+import { Exchange, type Request } from "./exchange.ts";
+import type { Nodes } from "./nodes.ts";
 
 export const TIMEOUT_MS = 60_000;
 export const FIRST_WAIT_MS_MAX = 250;

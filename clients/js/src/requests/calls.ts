@@ -1,14 +1,14 @@
 /** Runs the calls of one client or view, and tracks them so that its `close()` can wait for them. */
 
-import type { Lifetime } from "../base/lifetime.js";
-import { checkOptions, type OperationKind, type OptionChecks } from "../base/options.js";
-import { Author } from "../credentials/author.js";
-import type { Callers } from "../credentials/callers.js";
-import type { Query } from "./address.js";
-import { ask, type FailoverOptions } from "./ask.js";
-import type { Request } from "./exchange.js";
-import type { Cancellable, Send } from "./managing.js";
-import type { Nodes } from "./nodes.js";
+import type { Lifetime } from "../base/lifetime.ts";
+import { checkOptions, type OperationKind, type OptionChecks } from "../base/options.ts";
+import { Author } from "../credentials/author.ts";
+import type { Callers } from "../credentials/callers.ts";
+import type { Query } from "./address.ts";
+import { ask, type FailoverOptions } from "./ask.ts";
+import type { Request } from "./exchange.ts";
+import type { Cancellable, Send } from "./managing.ts";
+import type { Nodes } from "./nodes.ts";
 
 export class Calls {
   readonly #nodes: Nodes;

@@ -3,23 +3,23 @@
  * are all converted to `JangadaError`.
  */
 
-import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn, throwAfterRenewal } from "../base/errors.js";
-import { isPermanent, thrownFailure } from "../base/thrown-status.js";
-import { WARNING_HEADER, warn } from "../base/warnings.js";
-import { connectionLimitHint, countConnection, warnIfQueued } from "../browser/connection-limit.js";
-import { networkErrorHint, noteResponse, tokenSizeHint } from "../browser/network-errors.js";
-import { isUnloading, KEEPALIVE_BYTES_MAX } from "../browser/page-unload.js";
-import { heartbeatDueInMs, onWake } from "../browser/wake.js";
+import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn, throwAfterRenewal } from "../base/errors.ts";
+import { isPermanent, thrownFailure } from "../base/thrown-status.ts";
+import { WARNING_HEADER, warn } from "../base/warnings.ts";
+import { connectionLimitHint, countConnection, warnIfQueued } from "../browser/connection-limit.ts";
+import { networkErrorHint, noteResponse, tokenSizeHint } from "../browser/network-errors.ts";
+import { isUnloading, KEEPALIVE_BYTES_MAX } from "../browser/page-unload.ts";
+import { heartbeatDueInMs, onWake } from "../browser/wake.ts";
 import {
   basic,
   bearer,
   type Credentials,
   type Fetch,
   type FetchResponse,
-} from "../credentials/credentials.js";
-import { fetchToken } from "../credentials/token-function.js";
-import { addressAt, type Query } from "./address.js";
-import { checkKnownParameters } from "./unknown-parameters.js";
+} from "../credentials/credentials.ts";
+import { fetchToken } from "../credentials/token-function.ts";
+import { addressAt, type Query } from "./address.ts";
+import { checkKnownParameters } from "./unknown-parameters.ts";
 
 /** An HTTP request that can be sent to any node. */
 export interface Request {

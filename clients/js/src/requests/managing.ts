@@ -1,10 +1,10 @@
 /** Helpers for the management API: JSON bodies, pagination, and retries after a lost response. */
 
-import { JangadaError } from "../base/errors.js";
-import { checkOptions, type OperationKind, type OptionChecks, refuse } from "../base/options.js";
-import { type Shape, shaped } from "../base/shape.js";
-import type { FailoverOptions } from "./ask.js";
-import type { Request } from "./exchange.js";
+import { JangadaError } from "../base/errors.ts";
+import { checkOptions, type OperationKind, type OptionChecks, refuse } from "../base/options.ts";
+import { type Shape, shaped } from "../base/shape.ts";
+import type { FailoverOptions } from "./ask.ts";
+import type { Request } from "./exchange.ts";
 
 export interface Cancellable {
   readonly signal?: AbortSignal | undefined;

@@ -2,7 +2,7 @@
  * A client's list of nodes, and the node that it currently uses. All nodes serve the same topics, so the
  * client can fail over to any of them.
  */
-import { JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.ts";
 
 export class Nodes {
   readonly #urls: readonly URL[];

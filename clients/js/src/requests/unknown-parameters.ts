@@ -1,8 +1,8 @@
 /** Detects a node that does not know an option of a stream, as happens during a rolling upgrade. */
 
-import { JangadaError } from "../base/errors.js";
-import type { FetchResponse } from "../credentials/credentials.js";
-import type { Query } from "./address.js";
+import { JangadaError } from "../base/errors.ts";
+import type { FetchResponse } from "../credentials/credentials.ts";
+import type { Query } from "./address.ts";
 
 /** The response header in which a node lists unknown query parameters, as in `ttl; nearest=expires, colour`. */
 const HEADER = "jangada-unknown-parameters";

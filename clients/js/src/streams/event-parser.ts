@@ -1,6 +1,6 @@
 /** Parses the text of a Server-Sent Events stream (WHATWG HTML, 9.2.6), whatever its events contain. */
 import { createParser, type EventSourceMessage, type ParseError } from "eventsource-parser";
-import { JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.ts";
 
 /** The maximum length of an SSE event. It fits the largest possible payload with worst-case JSON escaping. */
 const EVENT_LENGTH_MAX = 64 * 1024 * 1024;

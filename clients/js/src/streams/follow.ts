@@ -1,11 +1,11 @@
 /** Follows a stream across disconnections: resumes from the last event id, at the same node or the next. */
-import { type ErrorCode, isRetryable, JangadaError } from "../base/errors.js";
-import { fullJitterMs, pause } from "../base/retry.js";
-import { page } from "../browser/page.js";
-import type { Nodes } from "../requests/nodes.js";
-import { readStream, type StreamRequest } from "./read-stream.js";
-import { readShared } from "./shared-connection.js";
-import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.js";
+import { type ErrorCode, isRetryable, JangadaError } from "../base/errors.ts";
+import { fullJitterMs, pause } from "../base/retry.ts";
+import { page } from "../browser/page.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { readStream, type StreamRequest } from "./read-stream.ts";
+import { readShared } from "./shared-connection.ts";
+import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.ts";
 
 export type ConnectionState =
   | { readonly state: "open"; readonly node: string }

@@ -2,9 +2,9 @@
  * Closes a page's streams while it is in the back/forward cache. A cached page would otherwise keep its
  * presence and its connections, and a browser allows only six HTTP/1.1 connections per server.
  */
-import { Condition } from "../base/condition.js";
-import { page } from "../browser/page.js";
-import { type Cursor, endsRetained, isLast, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
+import { Condition } from "../base/condition.ts";
+import { page } from "../browser/page.ts";
+import { type Cursor, endsRetained, isLast, RETAINED_PENDING, type StreamItem } from "./stream-item.ts";
 
 const PAGE_EVENTS = ["pagehide", "pageshow", "online"];
 

@@ -1,5 +1,5 @@
 /** Implements the option with which a reader asks who published each message. */
-import type { PublisherOptions } from "../messages/message.js";
+import type { PublisherOptions } from "../messages/message.ts";
 
 /** Returns the query parameter for the option. It is omitted unless it is set. */
 export function publisherQuery({ publisher }: PublisherOptions): { readonly publisher?: true } {

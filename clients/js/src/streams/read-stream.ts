@@ -1,14 +1,14 @@
 /**
  * Reads one Server-Sent Events connection to a node (WHATWG HTML, 9.2), with backpressure from the caller.
  */
-import { page } from "../browser/page.js";
-import type { Credentials, FetchResponse } from "../credentials/credentials.js";
-import type { Query } from "../requests/address.js";
-import { Exchange, type Request } from "../requests/exchange.js";
-import { eventParser } from "./event-parser.js";
-import { itemHandlers } from "./stream-events.js";
-import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
-import { type StreamParameters, streamQuery } from "./stream-options.js";
+import { page } from "../browser/page.ts";
+import type { Credentials, FetchResponse } from "../credentials/credentials.ts";
+import type { Query } from "../requests/address.ts";
+import { Exchange, type Request } from "../requests/exchange.ts";
+import { eventParser } from "./event-parser.ts";
+import { itemHandlers } from "./stream-events.ts";
+import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.ts";
+import { type StreamParameters, streamQuery } from "./stream-options.ts";
 
 export interface StreamRequest {
   /** The topics to subscribe to, or topic filters with the wildcards `+` and `#`. */

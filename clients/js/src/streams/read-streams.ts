@@ -1,9 +1,9 @@
 /** Reads one connection that carries several streams (`POST /streams`), and sorts its events by stream. */
-import { JangadaError } from "../base/errors.js";
-import { objectIn } from "../messages/message.js";
-import { addressAt } from "../requests/address.js";
-import { Exchange, problemOf } from "../requests/exchange.js";
-import { type EventHandlers, eventParser } from "./event-parser.js";
+import { JangadaError } from "../base/errors.ts";
+import { objectIn } from "../messages/message.ts";
+import { addressAt } from "../requests/address.ts";
+import { Exchange, problemOf } from "../requests/exchange.ts";
+import { type EventHandlers, eventParser } from "./event-parser.ts";
 import {
   acceptedStreamTypes,
   openingItem,
@@ -11,9 +11,9 @@ import {
   readStream,
   SILENCE_MS_MAX,
   type StreamRequest,
-} from "./read-stream.js";
-import { itemHandlers } from "./stream-events.js";
-import type { Cursor, StreamItem } from "./stream-item.js";
+} from "./read-stream.ts";
+import { itemHandlers } from "./stream-events.ts";
+import type { Cursor, StreamItem } from "./stream-item.ts";
 
 export interface Part {
   readonly request: Omit<StreamRequest, "credentials" | "signal">;

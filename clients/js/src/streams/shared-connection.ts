@@ -3,13 +3,13 @@
  * HTTP/1.1 connections to a server. When they change, a new connection continues each one where it was. Changing the
  * open connection instead would need a second request to reach the same process, which a load balancer prevents.
  */
-import { JangadaError } from "../base/errors.js";
-import { pause } from "../base/retry.js";
-import type { Credentials } from "../credentials/credentials.js";
-import { readStream, type StreamRequest } from "./read-stream.js";
-import { type PartEvent, readStreams } from "./read-streams.js";
-import { StreamBuffer } from "./stream-buffer.js";
-import { type Cursor, isLast, type StreamItem } from "./stream-item.js";
+import { JangadaError } from "../base/errors.ts";
+import { pause } from "../base/retry.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import { readStream, type StreamRequest } from "./read-stream.ts";
+import { type PartEvent, readStreams } from "./read-streams.ts";
+import { StreamBuffer } from "./stream-buffer.ts";
+import { type Cursor, isLast, type StreamItem } from "./stream-item.ts";
 
 /** How long changes are collected, so that the components of a page that is rendered share one new connection. */
 const COLLECT_MS = 5;

@@ -2,10 +2,10 @@
  * One subscription on a connection that it shares with others. It holds the items that its loop has not read yet, and
  * knows where they end, so that a new connection continues there whatever the loop is doing.
  */
-import { Condition } from "../base/condition.js";
-import type { StreamRequest } from "./read-stream.js";
-import type { Part } from "./read-streams.js";
-import { type Cursor, endsRetained, type StreamItem } from "./stream-item.js";
+import { Condition } from "../base/condition.ts";
+import type { StreamRequest } from "./read-stream.ts";
+import type { Part } from "./read-streams.ts";
+import { type Cursor, endsRetained, type StreamItem } from "./stream-item.ts";
 
 const BUFFERED_BYTES_MAX = 1_024 * 1_024;
 /** The memory of a message beyond its payload. */

@@ -1,8 +1,8 @@
 /** Converts the Server-Sent Events of one of a node's streams to items. */
 import type { EventSourceMessage } from "eventsource-parser";
-import { checkedRecord, type MessageRecord, objectIn } from "../messages/message.js";
-import type { EventHandlers } from "./event-parser.js";
-import type { StreamItem } from "./stream-item.js";
+import { checkedRecord, type MessageRecord, objectIn } from "../messages/message.ts";
+import type { EventHandlers } from "./event-parser.ts";
+import type { StreamItem } from "./stream-item.ts";
 
 /**
  * Returns the handlers that pass one connection's items to `emit`. They throw `bad_answer` on a malformed event. The

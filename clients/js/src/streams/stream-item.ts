@@ -1,7 +1,7 @@
 /** Types and helpers for the items and cursors of a stream. */
-import { JangadaError } from "../base/errors.js";
-import type { MessageRecord } from "../messages/message.js";
-import type * as Wire from "../wire.js";
+import { JangadaError } from "../base/errors.ts";
+import type { MessageRecord } from "../messages/message.ts";
+import type * as Wire from "../wire.ts";
 
 /**
  * A range of messages that retention removed before they could be read. It lies between the event ids `after`

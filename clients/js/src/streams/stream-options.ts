@@ -3,9 +3,9 @@
  * online (`presence`), stopping at a final message (`until`) and skipping outdated ones (`latest`).
  */
 
-import { JangadaError } from "../base/errors.js";
-import type { PublisherOptions } from "../messages/message.js";
-import type { Query } from "../requests/address.js";
+import { JangadaError } from "../base/errors.ts";
+import type { PublisherOptions } from "../messages/message.ts";
+import type { Query } from "../requests/address.ts";
 
 export interface ReplayOptions {
   /**

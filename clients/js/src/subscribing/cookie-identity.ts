@@ -1,9 +1,9 @@
 /** Finds out whom a browser's session cookie stands for, because only tabs with the same permissions may share a stream. */
-import { identityAt } from "../authentication/login.js";
-import { isRetryable } from "../base/errors.js";
-import { fullJitterMs, pause } from "../base/retry.js";
-import type { Credentials } from "../credentials/credentials.js";
-import { Nodes } from "../requests/nodes.js";
+import { identityAt } from "../authentication/login.ts";
+import { isRetryable } from "../base/errors.ts";
+import { fullJitterMs, pause } from "../base/retry.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import { Nodes } from "../requests/nodes.ts";
 
 const RESTART_MS_MAX = 1_000;
 

@@ -6,15 +6,15 @@
  * connecting.
  */
 
-import type { Nodes } from "../requests/nodes.js";
-import { type ConnectionState, follow } from "../streams/follow.js";
-import type { StreamRequest } from "../streams/read-stream.js";
-import { type Cursor, endsRetained, isLast, type StreamItem } from "../streams/stream-item.js";
-import { onLoginChange } from "../tabs/login-changes.js";
-import type { ReadFrom } from "../tabs/shared-stream.js";
-import { streamName } from "../tabs/tab-ports.js";
-import type { Tabs } from "../tabs/tabs.js";
-import { IdentityChanged, pinIdentity } from "./cookie-identity.js";
+import type { Nodes } from "../requests/nodes.ts";
+import { type ConnectionState, follow } from "../streams/follow.ts";
+import type { StreamRequest } from "../streams/read-stream.ts";
+import { type Cursor, endsRetained, isLast, type StreamItem } from "../streams/stream-item.ts";
+import { onLoginChange } from "../tabs/login-changes.ts";
+import type { ReadFrom } from "../tabs/shared-stream.ts";
+import { streamName } from "../tabs/tab-ports.ts";
+import type { Tabs } from "../tabs/tabs.ts";
+import { IdentityChanged, pinIdentity } from "./cookie-identity.ts";
 
 export interface CookieStream extends StreamRequest {
   readonly nodes: Nodes;

@@ -1,13 +1,13 @@
 /** Asks a node for the event id at which a stream would start, without reading the stream. */
 
-import { JangadaError } from "../base/errors.js";
-import type { Credentials } from "../credentials/credentials.js";
-import { TIMEOUT_MS, withFailover } from "../requests/ask.js";
-import { Exchange, type Request } from "../requests/exchange.js";
-import type { Cancellable } from "../requests/managing.js";
-import type { Nodes } from "../requests/nodes.js";
-import { POSITION_HEADER, STREAM_TYPES, withFilters } from "../streams/read-stream.js";
-import { isReplay, type ReplayOptions, replayQuery } from "../streams/stream-options.js";
+import { JangadaError } from "../base/errors.ts";
+import type { Credentials } from "../credentials/credentials.ts";
+import { TIMEOUT_MS, withFailover } from "../requests/ask.ts";
+import { Exchange, type Request } from "../requests/exchange.ts";
+import type { Cancellable } from "../requests/managing.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { POSITION_HEADER, STREAM_TYPES, withFilters } from "../streams/read-stream.ts";
+import { isReplay, type ReplayOptions, replayQuery } from "../streams/stream-options.ts";
 
 export interface PositionOptions extends ReplayOptions, Cancellable {}
 

@@ -1,6 +1,6 @@
 /** Reads who is online from the retained messages of presence topics. */
 
-import { type MessageRecord, type Publisher, TopicMessage } from "../messages/message.js";
+import { type MessageRecord, type Publisher, TopicMessage } from "../messages/message.ts";
 
 export interface Presence {
   readonly topic: string;

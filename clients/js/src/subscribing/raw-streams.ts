@@ -4,15 +4,15 @@
  * bundler may give each route of an app its own copy of this module.
  */
 
-import type { JangadaError } from "../base/errors.js";
-import type { Lifetime } from "../base/lifetime.js";
-import type { Credentials, Fetch } from "../credentials/credentials.js";
-import { checked, checkSchema } from "../messages/schema.js";
-import { ask, withFailover } from "../requests/ask.js";
-import { Exchange, type Request } from "../requests/exchange.js";
-import type { Nodes } from "../requests/nodes.js";
-import { SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "../streams/read-stream.js";
-import { checkPresence, streamQuery } from "../streams/stream-options.js";
+import type { JangadaError } from "../base/errors.ts";
+import type { Lifetime } from "../base/lifetime.ts";
+import type { Credentials, Fetch } from "../credentials/credentials.ts";
+import { checked, checkSchema } from "../messages/schema.ts";
+import { ask, withFailover } from "../requests/ask.ts";
+import { Exchange, type Request } from "../requests/exchange.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "../streams/read-stream.ts";
+import { checkPresence, streamQuery } from "../streams/stream-options.ts";
 
 export interface RawRequest extends Omit<Request, "credentials" | "path"> {
   /** Replaces the global `fetch`, unless the client has a `fetch` of its own. */

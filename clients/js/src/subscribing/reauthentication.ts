@@ -2,9 +2,9 @@
  * Restarts a client's subscriptions when the application has a new token or ticket. A connection keeps the
  * permissions with which it was opened, so only a new one can gain or lose a topic.
  */
-import type { Connection } from "../streams/follow.js";
-import { type Cursor, isLast, RETAINED_PENDING, type StreamItem } from "../streams/stream-item.js";
-import type { SubscribeOptions } from "./subscribing.js";
+import type { Connection } from "../streams/follow.ts";
+import { type Cursor, isLast, RETAINED_PENDING, type StreamItem } from "../streams/stream-item.ts";
+import type { SubscribeOptions } from "./subscribing.ts";
 
 type Items = AsyncGenerator<StreamItem, void, void>;
 

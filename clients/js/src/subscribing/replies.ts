@@ -1,12 +1,12 @@
 /** Publishes the replies of one client or view, for `Jangada.reply` and for its responders. */
 
-import type { TopicMessage } from "../messages/message.js";
-import type { AnySchema } from "../messages/schema.js";
-import type { Publisher } from "../publishing/publisher.js";
-import { type Publish, publishOne } from "../publishing/publishing.js";
-import type { Calls } from "../requests/calls.js";
-import { notRequest, ReplyTopics } from "./reply-topics.js";
-import { REPLY_OPTIONS, type Replier, type ReplyOptions, type RespondOptions } from "./responding.js";
+import type { TopicMessage } from "../messages/message.ts";
+import type { AnySchema } from "../messages/schema.ts";
+import type { Publisher } from "../publishing/publisher.ts";
+import { type Publish, publishOne } from "../publishing/publishing.ts";
+import type { Calls } from "../requests/calls.ts";
+import { notRequest, ReplyTopics } from "./reply-topics.ts";
+import { REPLY_OPTIONS, type Replier, type ReplyOptions, type RespondOptions } from "./responding.ts";
 
 export class Replies {
   readonly #calls: Calls;

@@ -3,10 +3,10 @@
  * reply is published with the responder's permissions. Without this check, a requester could write to any
  * topic that the responder may write to.
  */
-import { hasCode, JangadaError } from "../base/errors.js";
-import { shaped } from "../base/shape.js";
-import type { TopicMessage } from "../messages/message.js";
-import type { Send } from "../requests/managing.js";
+import { hasCode, JangadaError } from "../base/errors.ts";
+import { shaped } from "../base/shape.ts";
+import type { TopicMessage } from "../messages/message.ts";
+import type { Send } from "../requests/managing.ts";
 
 export interface ReplyTopicOptions {
   /**

@@ -1,14 +1,14 @@
 /** Implements `Jangada.respond`, which replies to the requests that arrive on a subscription. */
-import { JangadaError } from "../base/errors.js";
-import type { Lifetime } from "../base/lifetime.js";
-import type { OptionChecks } from "../base/options.js";
-import { warn } from "../base/warnings.js";
-import type { PublisherOptions, TopicMessage } from "../messages/message.js";
-import { type AnySchema, checked, checkSchema, type WithTopics } from "../messages/schema.js";
-import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "../publishing/publishing.js";
-import { ERROR_PROPERTY, type RequestSchemas } from "../publishing/requesting.js";
-import type { ReplyTopicOptions } from "./reply-topics.js";
-import type { LoopOptions, PendingSubscription } from "./subscription.js";
+import { JangadaError } from "../base/errors.ts";
+import type { Lifetime } from "../base/lifetime.ts";
+import type { OptionChecks } from "../base/options.ts";
+import { warn } from "../base/warnings.ts";
+import type { PublisherOptions, TopicMessage } from "../messages/message.ts";
+import { type AnySchema, checked, checkSchema, type WithTopics } from "../messages/schema.ts";
+import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "../publishing/publishing.ts";
+import { ERROR_PROPERTY, type RequestSchemas } from "../publishing/requesting.ts";
+import type { ReplyTopicOptions } from "./reply-topics.ts";
+import type { LoopOptions, PendingSubscription } from "./subscription.ts";
 
 /**
  * A function that handles a request and returns the reply's payload. If it returns nothing, the reply is

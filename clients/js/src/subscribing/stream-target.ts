@@ -1,9 +1,9 @@
 /** Chooses where a stream connects and how it authenticates: with a ticket, a cookie, a token or a password. */
-import { type TicketSource, ticketCredentials } from "../authentication/tickets.js";
-import { type Credentials, type Token, usesCookie } from "../credentials/credentials.js";
-import { Nodes } from "../requests/nodes.js";
-import type { ConnectionState } from "../streams/follow.js";
-import { checkPresence, type PresenceOptions } from "../streams/stream-options.js";
+import { type TicketSource, ticketCredentials } from "../authentication/tickets.ts";
+import { type Credentials, type Token, usesCookie } from "../credentials/credentials.ts";
+import { Nodes } from "../requests/nodes.ts";
+import type { ConnectionState } from "../streams/follow.ts";
+import { checkPresence, type PresenceOptions } from "../streams/stream-options.ts";
 
 /**
  * What to subscribe to: one or more topics or filters, or a ticket, which is a signed URL that names its own

@@ -1,34 +1,34 @@
 /** Sets up a subscription's connection, and decides whether browser tabs share it. */
 
-import { page } from "../browser/page.js";
-import { usesCookie } from "../credentials/credentials.js";
-import { type ConnectionState, follow } from "../streams/follow.js";
-import { type StreamStart, whilePageActive } from "../streams/page-lifecycle.js";
+import { page } from "../browser/page.ts";
+import { usesCookie } from "../credentials/credentials.ts";
+import { type ConnectionState, follow } from "../streams/follow.ts";
+import { type StreamStart, whilePageActive } from "../streams/page-lifecycle.ts";
 import {
   type Cursor,
   cursorOf,
   type Gap,
   RETAINED_PENDING,
   type StreamItem,
-} from "../streams/stream-item.js";
+} from "../streams/stream-item.ts";
 import {
   isReplay,
   presenceFields,
   type ReplayOptions,
   type StreamOptions,
-} from "../streams/stream-options.js";
-import type { ReadFrom } from "../tabs/shared-stream.js";
-import { streamName, tabPorts } from "../tabs/tab-ports.js";
-import { Tabs } from "../tabs/tabs.js";
-import { followWithCookie } from "./cookie-stream.js";
+} from "../streams/stream-options.ts";
+import type { ReadFrom } from "../tabs/shared-stream.ts";
+import { streamName, tabPorts } from "../tabs/tab-ports.ts";
+import { Tabs } from "../tabs/tabs.ts";
+import { followWithCookie } from "./cookie-stream.ts";
 import {
   type StreamClient,
   type StreamTarget,
   type Subscribed,
   streamTarget,
   type TargetOptions,
-} from "./stream-target.js";
-import type { LoopOptions } from "./subscription.js";
+} from "./stream-target.ts";
+import type { LoopOptions } from "./subscription.ts";
 
 export interface SubscribeOptions extends StreamOptions, LoopOptions, TargetOptions {
   /**

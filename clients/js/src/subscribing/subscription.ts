@@ -1,7 +1,7 @@
 /** Wraps a stream in an async iterator that can be awaited until it is connected, and closed at any time. */
-import { type ErrorCode, JangadaError } from "../base/errors.js";
-import { closedError, type Lifetime } from "../base/lifetime.js";
-import type { ConnectionState } from "../streams/follow.js";
+import { type ErrorCode, JangadaError } from "../base/errors.ts";
+import { closedError, type Lifetime } from "../base/lifetime.ts";
+import type { ConnectionState } from "../streams/follow.ts";
 
 /** An open subscription. Iterate over it with `for await`. */
 export interface Subscription<Item> extends AsyncGenerator<Item, void, void> {

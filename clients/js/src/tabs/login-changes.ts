@@ -2,8 +2,8 @@
  * Notifies all tabs of an origin, including this one, when a client logs in or out. This is needed because
  * scripts cannot observe an HttpOnly cookie.
  */
-import type { Channel } from "../browser/page.js";
-import { channel } from "./tab-ports.js";
+import type { Channel } from "../browser/page.ts";
+import { channel } from "./tab-ports.ts";
 
 type Listener = (hasUserLeft: boolean) => void;
 

@@ -7,13 +7,13 @@
  * which are not buffered opens its own connection until it has caught up.
  */
 
-import { Condition } from "../base/condition.js";
-import type { Channel } from "../browser/page.js";
-import type { ConnectionState } from "../streams/follow.js";
-import type { Cursor, StreamItem } from "../streams/stream-item.js";
-import { HELLO_MS_MAX, TabElection } from "./tab-election.js";
-import type { TabPorts } from "./tab-ports.js";
-import { isAtOrBefore, type Mark, Tail } from "./tail.js";
+import { Condition } from "../base/condition.ts";
+import type { Channel } from "../browser/page.ts";
+import type { ConnectionState } from "../streams/follow.ts";
+import type { Cursor, StreamItem } from "../streams/stream-item.ts";
+import { HELLO_MS_MAX, TabElection } from "./tab-election.ts";
+import type { TabPorts } from "./tab-ports.ts";
+import { isAtOrBefore, type Mark, Tail } from "./tail.ts";
 
 type TabMessage =
   /**

@@ -2,8 +2,8 @@
  * Elects a leader among browser tabs with a Web Lock. Tabs queue for the lock, and can steal it from a frozen
  * tab (W3C Web Locks, 2.4).
  */
-import type { Locks } from "../browser/page.js";
-import { heartbeatDueInMs, onWake } from "../browser/wake.js";
+import type { Locks } from "../browser/page.ts";
+import { heartbeatDueInMs, onWake } from "../browser/wake.ts";
 
 /** How long a new tab waits for the leader's reply before it connects to a node itself. */
 export const HELLO_MS_MAX = 1_000;

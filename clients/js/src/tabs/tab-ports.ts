@@ -1,7 +1,7 @@
 /** The browser features through which a site's tabs share streams, and the names under which they do. */
-import { type Channel, type Locks, page } from "../browser/page.js";
-import type { Nodes } from "../requests/nodes.js";
-import type { StreamParameters } from "../streams/stream-options.js";
+import { type Channel, type Locks, page } from "../browser/page.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import type { StreamParameters } from "../streams/stream-options.ts";
 
 export interface TabPorts {
   readonly locks: Locks;

@@ -2,9 +2,9 @@
  * Tracks the subscriptions for which this browser tab shares an SSE connection with the site's other tabs.
  */
 
-import type { StreamItem } from "../streams/stream-item.js";
-import { type ReadFrom, SharedStream } from "./shared-stream.js";
-import type { TabPorts } from "./tab-ports.js";
+import type { StreamItem } from "../streams/stream-item.ts";
+import { type ReadFrom, SharedStream } from "./shared-stream.ts";
+import type { TabPorts } from "./tab-ports.ts";
 
 export class Tabs {
   readonly #ports: TabPorts;

@@ -4,8 +4,8 @@
  * the others. That subscriber then refetches them from a node.
  */
 
-import { Condition } from "../base/condition.js";
-import { positionIn, type StreamItem } from "../streams/stream-item.js";
+import { Condition } from "../base/condition.ts";
+import { positionIn, type StreamItem } from "../streams/stream-item.ts";
 
 /**
  * How many recent events of a shared stream each browser tab buffers. `CHARACTERS_MAX` limits the total

@@ -1,6 +1,6 @@
 /** A copy of the retained messages that a watch sees, which the node's rounds keep up to date. */
-import type { MessageRecord } from "../messages/message.js";
-import { positionIn, type Round } from "../streams/stream-item.js";
+import type { MessageRecord } from "../messages/message.ts";
+import { positionIn, type Round } from "../streams/stream-item.ts";
 
 export class RetainedCopy {
   /** The id of the last round, or `undefined` if the next one must have all values. */

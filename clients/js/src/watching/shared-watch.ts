@@ -2,11 +2,11 @@
  * Lets browser tabs with the same watch share its stream. The tab that holds a Web Lock reads it, and broadcasts each
  * round. A tab that is new, or has missed a round, asks that tab for all values.
  */
-import type { ConnectionState } from "../streams/follow.js";
-import type { Round } from "../streams/stream-item.js";
-import { HELLO_MS_MAX, TabElection } from "../tabs/tab-election.js";
-import type { TabPorts } from "../tabs/tab-ports.js";
-import type { RetainedCopy } from "./retained-copy.js";
+import type { ConnectionState } from "../streams/follow.ts";
+import type { Round } from "../streams/stream-item.ts";
+import { HELLO_MS_MAX, TabElection } from "../tabs/tab-election.ts";
+import type { TabPorts } from "../tabs/tab-ports.ts";
+import type { RetainedCopy } from "./retained-copy.ts";
 
 export interface FeedListener {
   readonly onState: (state: ConnectionState) => void;

@@ -1,15 +1,15 @@
 /** Keeps a copy of retained messages up to date, through reconnects, new credentials and a page's life cycle. */
-import { page } from "../browser/page.js";
-import { usesCookie } from "../credentials/credentials.js";
-import { follow } from "../streams/follow.js";
-import { activePeriods } from "../streams/page-lifecycle.js";
-import type { StreamParameters } from "../streams/stream-options.js";
-import { IdentityChanged, type PinnedIdentity, pinIdentity } from "../subscribing/cookie-identity.js";
-import type { StreamTarget } from "../subscribing/stream-target.js";
-import { onLoginChange } from "../tabs/login-changes.js";
-import { streamName, tabPorts } from "../tabs/tab-ports.js";
-import type { RetainedCopy } from "./retained-copy.js";
-import { type FeedListener, shareWatch } from "./shared-watch.js";
+import { page } from "../browser/page.ts";
+import { usesCookie } from "../credentials/credentials.ts";
+import { follow } from "../streams/follow.ts";
+import { activePeriods } from "../streams/page-lifecycle.ts";
+import type { StreamParameters } from "../streams/stream-options.ts";
+import { IdentityChanged, type PinnedIdentity, pinIdentity } from "../subscribing/cookie-identity.ts";
+import type { StreamTarget } from "../subscribing/stream-target.ts";
+import { onLoginChange } from "../tabs/login-changes.ts";
+import { streamName, tabPorts } from "../tabs/tab-ports.ts";
+import type { RetainedCopy } from "./retained-copy.ts";
+import { type FeedListener, shareWatch } from "./shared-watch.ts";
 
 export interface Feed {
   readonly copy: RetainedCopy;

@@ -1,7 +1,7 @@
 /** Implements `watch`: reads rounds as fast as they come, and yields the newest map whenever the loop asks for one. */
-import { Condition } from "../base/condition.js";
-import { hasCode, isRefusal, type JangadaError } from "../base/errors.js";
-import { type MessageRecord, type PublisherOptions, TopicMessage } from "../messages/message.js";
+import { Condition } from "../base/condition.ts";
+import { hasCode, isRefusal, type JangadaError } from "../base/errors.ts";
+import { type MessageRecord, type PublisherOptions, TopicMessage } from "../messages/message.ts";
 import {
   type AnySchema,
   checkSchema,
@@ -10,18 +10,18 @@ import {
   outputOf,
   valueIn,
   type WithTopics,
-} from "../messages/schema.js";
-import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.js";
+} from "../messages/schema.ts";
+import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.ts";
 import {
   type StreamClient,
   type Subscribed,
   streamTarget,
   type TargetOptions,
-} from "../subscribing/stream-target.js";
-import type { LoopOptions } from "../subscribing/subscription.js";
-import { RetainedCopy } from "./retained-copy.js";
-import { type Feed, runFeed } from "./watch-feed.js";
-import { type Entry, WatchedValues } from "./watched-values.js";
+} from "../subscribing/stream-target.ts";
+import type { LoopOptions } from "../subscribing/subscription.ts";
+import { RetainedCopy } from "./retained-copy.ts";
+import { type Feed, runFeed } from "./watch-feed.ts";
+import { type Entry, WatchedValues } from "./watched-values.ts";
 
 export interface WatchOptions
   extends LoopOptions,

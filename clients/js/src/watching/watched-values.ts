@@ -2,9 +2,9 @@
  * The map that `watch` yields. It never changes, and yet a new version costs only as much as its changes: the newest
  * version takes over the table, and the previous one keeps just what is needed to undo them.
  */
-import type { FiltersOf, ValueFor } from "../messages/declared-types.js";
-import type { TopicMessage } from "../messages/message.js";
-import type { TopicDeclaration } from "../messages/schema.js";
+import type { FiltersOf, ValueFor } from "../messages/declared-types.ts";
+import type { TopicMessage } from "../messages/message.ts";
+import type { TopicDeclaration } from "../messages/schema.ts";
 
 /** The number of changes that may be chained before a table is copied, in addition to its size. */
 const CHAIN_MIN = 64;

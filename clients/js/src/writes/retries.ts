@@ -3,12 +3,12 @@
  * forward: by a later call that waits for the write, and when the client is closed or its page is left.
  */
 
-import { isRetryable, JangadaError } from "../base/errors.js";
-import { Alarm, fullJitterMs, retrying } from "../base/retry.js";
-import { page } from "../browser/page.js";
-import { isUnloading } from "../browser/page-unload.js";
-import { FIRST_WAIT_MS_MAX, namedDelayMs } from "../requests/ask.js";
-import type { Nodes } from "../requests/nodes.js";
+import { isRetryable, JangadaError } from "../base/errors.ts";
+import { Alarm, fullJitterMs, retrying } from "../base/retry.ts";
+import { page } from "../browser/page.ts";
+import { isUnloading } from "../browser/page-unload.ts";
+import { FIRST_WAIT_MS_MAX, namedDelayMs } from "../requests/ask.ts";
+import type { Nodes } from "../requests/nodes.ts";
 
 /** The shortest backoff that later calls can bring about. */
 const HURRIED_MS = 250;

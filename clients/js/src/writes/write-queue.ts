@@ -1,19 +1,19 @@
 /** A client's unfinished writes. It limits how many may wait, and sends them when the client or its page ends. */
 
-import { JangadaError } from "../base/errors.js";
-import type { Backlog } from "../base/lifetime.js";
-import { page } from "../browser/page.js";
+import { JangadaError } from "../base/errors.ts";
+import type { Backlog } from "../base/lifetime.ts";
+import { page } from "../browser/page.ts";
 import {
   afterMicrotasks,
   isUnloading,
   keepaliveBudget,
   onPageTransition,
   setLeft,
-} from "../browser/page-unload.js";
-import { usesCookie } from "../credentials/credentials.js";
-import { onUserChange } from "../tabs/login-changes.js";
-import { List } from "./place.js";
-import { Write, type WriteOptions } from "./write.js";
+} from "../browser/page-unload.ts";
+import { usesCookie } from "../credentials/credentials.ts";
+import { onUserChange } from "../tabs/login-changes.ts";
+import { List } from "./place.ts";
+import { Write, type WriteOptions } from "./write.ts";
 
 /** The maximum number of unfinished writes to a topic, in one order. */
 export const WAITING_MAX = 100_000;

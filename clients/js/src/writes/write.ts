@@ -3,12 +3,12 @@
  * sends its request in its own async context. It never waits for a later write, so there is no deadlock.
  */
 
-import { JangadaError } from "../base/errors.js";
-import { Alarm } from "../base/retry.js";
-import { warn } from "../base/warnings.js";
-import type { Author } from "../credentials/author.js";
-import { type List, Place } from "./place.js";
-import type { Retries } from "./retries.js";
+import { JangadaError } from "../base/errors.ts";
+import { Alarm } from "../base/retry.ts";
+import { warn } from "../base/warnings.ts";
+import type { Author } from "../credentials/author.ts";
+import { type List, Place } from "./place.ts";
+import type { Retries } from "./retries.ts";
 
 /** The shortest timeout in a queue. It lets a call with `timeoutMs: 0` still make its one attempt. */
 const WAIT_MS_MIN = 1_000;

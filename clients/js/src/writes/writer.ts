@@ -1,16 +1,16 @@
 /** Takes the writes of one client or view through their steps: the token, the request, the turn and the attempts. */
 
-import type { Backlog } from "../base/lifetime.js";
-import type { RequestLocal } from "../base/request-local.js";
-import { isUnloading, keepaliveBudget } from "../browser/page-unload.js";
-import { Author } from "../credentials/author.js";
-import type { Callers } from "../credentials/callers.js";
-import { type AskWithFailover, askAt, TIMEOUT_MS } from "../requests/ask.js";
-import { byteLength, type Request } from "../requests/exchange.js";
-import type { Nodes } from "../requests/nodes.js";
-import { type AttemptSignals, Retries } from "./retries.js";
-import { unsentReason, type Write, type WriteOptions } from "./write.js";
-import type { WriteQueue } from "./write-queue.js";
+import type { Backlog } from "../base/lifetime.ts";
+import type { RequestLocal } from "../base/request-local.ts";
+import { isUnloading, keepaliveBudget } from "../browser/page-unload.ts";
+import { Author } from "../credentials/author.ts";
+import type { Callers } from "../credentials/callers.ts";
+import { type AskWithFailover, askAt, TIMEOUT_MS } from "../requests/ask.ts";
+import { byteLength, type Request } from "../requests/exchange.ts";
+import type { Nodes } from "../requests/nodes.ts";
+import { type AttemptSignals, Retries } from "./retries.ts";
+import { unsentReason, type Write, type WriteOptions } from "./write.ts";
+import type { WriteQueue } from "./write-queue.ts";
 
 export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;

@@ -2,10 +2,10 @@
 import * as crypto from "node:crypto";
 import { promisify } from "node:util";
 import { SignJWT } from "jose";
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { type Account, Administrator, loginHeader } from "../../../lib/accounts.js";
-import type { Context } from "../context.js";
-import type { Feature, Setup, Size } from "../feature.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { type Account, Administrator, loginHeader } from "../../../lib/accounts.ts";
+import type { Context } from "../context.ts";
+import type { Feature, Setup, Size } from "../feature.ts";
 
 const USERS: Size = [200, "users"];
 const GRANTS: Size = [100, "grants of the user"];

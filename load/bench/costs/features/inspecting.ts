@@ -1,10 +1,10 @@
 /** The rows for the lists and reports that an operator, the dashboard or a monitoring system reads. */
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { delay } from "../../../lib/support.js";
-import type { Context } from "../context.js";
-import { type Feature, SESSIONS, type Size, TOPICS } from "../feature.js";
-import { collect } from "../inbox.js";
-import { ALARMS, USED } from "../used-node.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { delay } from "../../../lib/support.ts";
+import type { Context } from "../context.ts";
+import { type Feature, SESSIONS, type Size, TOPICS } from "../feature.ts";
+import { collect } from "../inbox.ts";
+import { ALARMS, USED } from "../used-node.ts";
 
 const CONNECTED: Size = [100, "connected clients"];
 const GROUPS: Size = [20, "groups"];

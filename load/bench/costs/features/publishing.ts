@@ -1,12 +1,12 @@
 /** The rows for publishing, conditional writes, transactions and requests. */
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { IClientOptions } from "mqtt";
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { BATCH_BODY } from "../../../lib/consumer-api.js";
-import { committing, patching, writeOverMqtt, writing } from "../../../lib/retained-api.js";
-import { numbered } from "../../stores/store.js";
-import type { Context } from "../context.js";
-import { type Feature, type Setup, type Task, TOPICS } from "../feature.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { BATCH_BODY } from "../../../lib/consumer-api.ts";
+import { committing, patching, writeOverMqtt, writing } from "../../../lib/retained-api.ts";
+import { numbered } from "../../stores/store.ts";
+import type { Context } from "../context.ts";
+import { type Feature, type Setup, type Task, TOPICS } from "../feature.ts";
 
 /** Returns the source of a row's payloads. */
 type Payloads = (c: Context) => () => string | Buffer;

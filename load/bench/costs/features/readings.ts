@@ -1,12 +1,12 @@
 /** The rows for stored messages, time series, imports, alarms and retention. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { sum } from "../../../lib/statistics.js";
-import type { Context } from "../context.js";
-import { DEVICES, type Feature, HISTORY, type Size } from "../feature.js";
-import { collect } from "../inbox.js";
-import { ALARMS, USED } from "../used-node.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { sum } from "../../../lib/statistics.ts";
+import type { Context } from "../context.ts";
+import { DEVICES, type Feature, HISTORY, type Size } from "../feature.ts";
+import { collect } from "../inbox.ts";
+import { ALARMS, USED } from "../used-node.ts";
 
 const ALARMS_QUERY = `topic=${encodeURIComponent(ALARMS)}`;
 const RULES: Size = [10, "rules"];

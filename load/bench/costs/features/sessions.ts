@@ -1,10 +1,10 @@
 /** The rows for MQTT connections, subscriptions, persistent sessions and shared subscriptions. */
 import type { IClientOptions } from "mqtt";
-import { numbered } from "../../stores/store.js";
-import type { Context, Device } from "../context.js";
-import { DEVICES, type Feature, SESSIONS, type Setup, type Size } from "../feature.js";
-import { Inbox } from "../inbox.js";
-import { ALARMS, type Message, publishAll, USED } from "../used-node.js";
+import { numbered } from "../../stores/store.ts";
+import type { Context, Device } from "../context.ts";
+import { DEVICES, type Feature, SESSIONS, type Setup, type Size } from "../feature.ts";
+import { Inbox } from "../inbox.ts";
+import { ALARMS, type Message, publishAll, USED } from "../used-node.ts";
 
 const SUBSCRIPTIONS: Size = [400, "subscriptions of the client"];
 /** The number of packets that are measured in a row, after which the client's subscriptions are as they were. */

@@ -1,13 +1,13 @@
 /** The rows for starting a node or a command, for backups and for erasure. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { askOnce } from "../../../lib/http-client.js";
-import { startServer } from "../../../lib/server.js";
-import { waitUntil } from "../../../lib/support.js";
-import type { Context } from "../context.js";
-import { type Feature, type Size, TOPICS } from "../feature.js";
-import { USED } from "../used-node.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { askOnce } from "../../../lib/http-client.ts";
+import { startServer } from "../../../lib/server.ts";
+import { waitUntil } from "../../../lib/support.ts";
+import type { Context } from "../context.ts";
+import { type Feature, type Size, TOPICS } from "../feature.ts";
+import { USED } from "../used-node.ts";
 
 const BACKUP: Size = [(USED.pictures * USED.pictureBytes) / 1e6, "MB of history"];
 

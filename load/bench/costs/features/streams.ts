@@ -1,10 +1,10 @@
 /** The rows for live delivery, retained messages, latest values and presence. */
-import type * as Wire from "../../../../clients/js/src/wire.js";
-import { numbered } from "../../stores/store.js";
-import type { Context } from "../context.js";
-import { DEVICES, type Feature, type Setup, type Size, TOPICS } from "../feature.js";
-import { collect, type Inbox } from "../inbox.js";
-import { ALARMS, publishAll, USED } from "../used-node.js";
+import type * as Wire from "../../../../clients/js/src/wire.ts";
+import { numbered } from "../../stores/store.ts";
+import type { Context } from "../context.ts";
+import { DEVICES, type Feature, type Setup, type Size, TOPICS } from "../feature.ts";
+import { collect, type Inbox } from "../inbox.ts";
+import { ALARMS, publishAll, USED } from "../used-node.ts";
 
 const ALARMS_QUERY = `topic=${encodeURIComponent(ALARMS)}`;
 const ONLINE: Size = [50, "users online"];

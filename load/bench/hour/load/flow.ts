@@ -2,7 +2,7 @@
  * Schedules one kind of load, and checks its deliveries. Message n is due n / rate seconds after the start, and goes
  * to topic n % topics. A reader therefore tracks only its next expected number, however long the run is.
  */
-import { formatNumber } from "../../../lib/table.js";
+import { formatNumber } from "../../../lib/table.ts";
 
 export class Flow {
   readonly topics: number;

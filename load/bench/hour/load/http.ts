@@ -1,12 +1,12 @@
 /** The HTTP clients of the one-hour benchmark: event streams, a consumer's worker, and their publisher. */
 import type { Socket } from "node:net";
-import { askJson, finish, pull } from "../../../lib/consumer-api.js";
-import { drainSocket } from "../../../lib/drain-socket.js";
-import { HttpConnection, topicPath } from "../../../lib/http-client.js";
-import { openSse } from "../../../lib/sse-stream.js";
-import { AnswerReader } from "../../clients/http-answers.js";
-import { messageIn, readingOf, topicOf } from "../readings.js";
-import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.js";
+import { askJson, finish, pull } from "../../../lib/consumer-api.ts";
+import { drainSocket } from "../../../lib/drain-socket.ts";
+import { HttpConnection, topicPath } from "../../../lib/http-client.ts";
+import { openSse } from "../../../lib/sse-stream.ts";
+import { AnswerReader } from "../../clients/http-answers.ts";
+import { messageIn, readingOf, topicOf } from "../readings.ts";
+import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.ts";
 
 const CONNECTIONS_MAX = 64;
 const CONSUMER = "hour";

@@ -6,16 +6,16 @@
  *   sample -> Notes
  *   finish -> Finish, once all expected messages have arrived
  */
-import { serveCommands } from "../../../lib/loader.js";
-import type { Address } from "../../../lib/server.js";
-import { delay, waitUntil } from "../../../lib/support.js";
-import { watchCollections } from "../collections.js";
-import { byKind, KIND_NAMES, type Kind, type Outcome, type Plan } from "../run.js";
-import { Flow } from "./flow.js";
-import { consumer, resumers, streams } from "./http.js";
-import { pairs, sessions, visitors } from "./mqtt.js";
-import type { Begin, Send } from "./stage.js";
-import { type Notes, Watch } from "./watch.js";
+import { serveCommands } from "../../../lib/loader.ts";
+import type { Address } from "../../../lib/server.ts";
+import { delay, waitUntil } from "../../../lib/support.ts";
+import { watchCollections } from "../collections.ts";
+import { byKind, KIND_NAMES, type Kind, type Outcome, type Plan } from "../run.ts";
+import { Flow } from "./flow.ts";
+import { consumer, resumers, streams } from "./http.ts";
+import { pairs, sessions, visitors } from "./mqtt.ts";
+import type { Begin, Send } from "./stage.ts";
+import { type Notes, Watch } from "./watch.ts";
 
 export interface StartArgs {
   readonly plan: Plan;

@@ -9,10 +9,10 @@ import {
   pubackPacket,
   publishPacket,
   readPublish,
-} from "../../../lib/mqtt-packets.js";
-import { connectMqtt, type MqttSocket } from "../../../lib/mqtt-socket.js";
-import { messageIn, readingOf, topicOf } from "../readings.js";
-import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.js";
+} from "../../../lib/mqtt-packets.ts";
+import { connectMqtt, type MqttSocket } from "../../../lib/mqtt-socket.ts";
+import { messageIn, readingOf, topicOf } from "../readings.ts";
+import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.ts";
 
 const DISCONNECT = packet(0xe0);
 /** How long a short-lived client stays after receiving its message, so that it would notice a duplicate. */

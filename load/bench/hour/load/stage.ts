@@ -1,8 +1,8 @@
 /** Defines the context (`Stage`) that the one-hour benchmark gives to each kind of load, and makes clients disconnect and reconnect. */
-import type { Address } from "../../../lib/server.js";
-import { delay, inParallel } from "../../../lib/support.js";
-import type { Kind, Plan } from "../run.js";
-import type { Flow } from "./flow.js";
+import type { Address } from "../../../lib/server.ts";
+import { delay, inParallel } from "../../../lib/support.ts";
+import type { Kind, Plan } from "../run.ts";
+import type { Flow } from "./flow.ts";
 
 export interface Stage {
   readonly kind: Kind;

@@ -1,6 +1,6 @@
 /** Records latencies, latency peaks and the load generator's pauses. Each sample clears the records, which bounds memory. */
-import { LatencyHistogram } from "../../../lib/statistics.js";
-import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak, type Span } from "../run.js";
+import { LatencyHistogram } from "../../../lib/statistics.ts";
+import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak, type Span } from "../run.ts";
 
 const PAUSE_MS = 20;
 

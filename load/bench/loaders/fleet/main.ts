@@ -6,14 +6,14 @@
  *   run FleetArgs -> FleetReport
  */
 
-import { serveCommands } from "../../../lib/loader.js";
-import { threadMeter } from "../../../lib/machine.js";
-import type { Address } from "../../../lib/server.js";
-import { LatencyHistogram } from "../../../lib/statistics.js";
-import { delay, inParallel, waitUntil } from "../../../lib/support.js";
-import { coreMeter, latencyOf, type Timing } from "../../clients/meter.js";
-import { dueMs, follow, machineMs, type Schedule } from "../../clients/schedule.js";
-import { MqttClients } from "./mqtt-clients.js";
+import { serveCommands } from "../../../lib/loader.ts";
+import { threadMeter } from "../../../lib/machine.ts";
+import type { Address } from "../../../lib/server.ts";
+import { LatencyHistogram } from "../../../lib/statistics.ts";
+import { delay, inParallel, waitUntil } from "../../../lib/support.ts";
+import { coreMeter, latencyOf, type Timing } from "../../clients/meter.ts";
+import { dueMs, follow, machineMs, type Schedule } from "../../clients/schedule.ts";
+import { MqttClients } from "./mqtt-clients.ts";
 import {
   BYSTANDER_SEQUENCE,
   type Clients,
@@ -21,9 +21,9 @@ import {
   type FleetEvents,
   MEASURING,
   type Plan,
-} from "./plan.js";
-import { type DialectName, StreamClients } from "./stream-clients.js";
-import { FleetTally } from "./tally.js";
+} from "./plan.ts";
+import { type DialectName, StreamClients } from "./stream-clients.ts";
+import { FleetTally } from "./tally.ts";
 
 export interface FleetArgs extends Timing {
   readonly plan: Plan;

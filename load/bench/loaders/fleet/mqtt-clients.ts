@@ -1,9 +1,9 @@
 /** A fleet of MQTT 3.1.1 clients spread over the nodes. Pairs at QoS 1 have persistent sessions. */
 import type { Socket } from "node:net";
-import { PACKET_IDS, PUBACK, PUBLISH, pubackPacket, publishPacket } from "../../../lib/mqtt-packets.js";
-import { connectMqtt, type MqttOptions, type MqttSocket } from "../../../lib/mqtt-socket.js";
-import type { Address } from "../../../lib/server.js";
-import { numberedPayload, readSequence, SEQUENCE_AT, writeSequence } from "../../clients/sequence.js";
+import { PACKET_IDS, PUBACK, PUBLISH, pubackPacket, publishPacket } from "../../../lib/mqtt-packets.ts";
+import { connectMqtt, type MqttOptions, type MqttSocket } from "../../../lib/mqtt-socket.ts";
+import type { Address } from "../../../lib/server.ts";
+import { numberedPayload, readSequence, SEQUENCE_AT, writeSequence } from "../../clients/sequence.ts";
 import {
   BYSTANDER_SEQUENCE,
   type Clients,
@@ -12,7 +12,7 @@ import {
   type FleetEvents,
   nodeAt,
   type Plan,
-} from "./plan.js";
+} from "./plan.ts";
 
 const ACKNOWLEDGEMENTS_PER_TURN = 16;
 const PAYLOAD = Buffer.from(numberedPayload(BYSTANDER_SEQUENCE, FLEET_PAYLOAD_BYTES));

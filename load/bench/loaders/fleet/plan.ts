@@ -1,7 +1,7 @@
 /** Describes the load of a fleet, in which many clients each send little. Message n is due n / rate seconds after the start. */
 
-import type { Address } from "../../../lib/server.js";
-import { WARM_UP_BASE } from "../../clients/sequence.js";
+import type { Address } from "../../../lib/server.ts";
+import { WARM_UP_BASE } from "../../clients/sequence.ts";
 
 /**
  * The ways in which a fleet's publishers and subscribers are matched:

@@ -1,10 +1,10 @@
 /** The HTTP clients of a fleet: event streams that each read their own topic, and one publisher with a pool of connections. */
 import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
-import { drainSocket } from "../../../lib/drain-socket.js";
-import type { Address } from "../../../lib/server.js";
-import { AnswerReader } from "../../clients/http-answers.js";
-import { numberedPayload, SEQUENCE_DIGITS } from "../../clients/sequence.js";
+import { drainSocket } from "../../../lib/drain-socket.ts";
+import type { Address } from "../../../lib/server.ts";
+import { AnswerReader } from "../../clients/http-answers.ts";
+import { numberedPayload, SEQUENCE_DIGITS } from "../../clients/sequence.ts";
 import {
   BYSTANDER_SEQUENCE,
   type Clients,
@@ -13,7 +13,7 @@ import {
   type FleetEvents,
   nodeAt,
   type Plan,
-} from "./plan.js";
+} from "./plan.ts";
 
 /** Centrifugo's API key, and the secret of its tokens. */
 export const CENTRIFUGO_SECRET = "only-for-the-benchmark";

@@ -1,7 +1,7 @@
 /** Checks that each message of a fleet was acknowledged, and reached each of its subscribers exactly once. */
-import { formatNumber } from "../../../lib/table.js";
-import { overloaded } from "../../report.js";
-import type { Plan } from "./plan.js";
+import { formatNumber } from "../../../lib/table.ts";
+import { overloaded } from "../../report.ts";
+import type { Plan } from "./plan.ts";
 
 export class FleetTally {
   readonly #plan: Plan;

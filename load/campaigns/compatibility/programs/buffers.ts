@@ -2,14 +2,14 @@
 
 import { randomBytes } from "node:crypto";
 import { generate } from "mqtt-packet";
-import { letters } from "../../../lib/noise.js";
-import type { Server } from "../../../lib/server.js";
-import { openSse } from "../../../lib/sse-stream.js";
-import { delay, waitUntil } from "../../../lib/support.js";
-import { uploadOverHttp, uploadOverMqtt } from "../../flood/slow-clients.js";
-import { storedSoon, times } from "../counting.js";
-import { type Program, type Stage, urlOf } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import { letters } from "../../../lib/noise.ts";
+import type { Server } from "../../../lib/server.ts";
+import { openSse } from "../../../lib/sse-stream.ts";
+import { delay, waitUntil } from "../../../lib/support.ts";
+import { uploadOverHttp, uploadOverMqtt } from "../../flood/slow-clients.ts";
+import { storedSoon, times } from "../counting.ts";
+import { type Program, type Stage, urlOf } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const BUFFERS: Readonly<Record<string, Program>> = {
   "simultaneous-uploads": simultaneousUploads,

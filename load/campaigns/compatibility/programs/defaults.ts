@@ -3,13 +3,13 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import type { JangadaError } from "../../../../clients/js/src/index.js";
-import { askOnce } from "../../../lib/http-client.js";
-import { ShiftedClock } from "../../../lib/shifted-clock.js";
-import { freePort, waitUntil } from "../../../lib/support.js";
-import { stored, succeeded, times } from "../counting.js";
-import { type Program, RETENTION_PASS_MS, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import type { JangadaError } from "../../../../clients/js/src/index.ts";
+import { askOnce } from "../../../lib/http-client.ts";
+import { ShiftedClock } from "../../../lib/shifted-clock.ts";
+import { freePort, waitUntil } from "../../../lib/support.ts";
+import { stored, succeeded, times } from "../counting.ts";
+import { type Program, RETENTION_PASS_MS, type Stage, TIMEOUT_MS, urlOf } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const DEFAULTS: Readonly<Record<string, Program>> = {
   "large-payloads": largePayloads,

@@ -2,12 +2,12 @@
 
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import type { Jangada } from "../../../../clients/js/src/index.js";
-import { delay, inParallel, seededRandom } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { stored, times } from "../counting.js";
-import { type Program, RETENTION_PASS_MS, type Stage } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import type { Jangada } from "../../../../clients/js/src/index.ts";
+import { delay, inParallel, seededRandom } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { stored, times } from "../counting.ts";
+import { type Program, RETENTION_PASS_MS, type Stage } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const EVICTION: Readonly<Record<string, Program>> = {
   "plug-and-pictures": plugAndPictures,

@@ -1,12 +1,12 @@
 /** Programs in a web page whose user follows a link, or whose presence changes. */
 
 import type { Page } from "playwright-core";
-import { delay, waitUntil } from "../../../lib/support.js";
-import { stored, storedSoon, texts } from "../counting.js";
-import { startProxy } from "../http-proxy.js";
-import { evaluate, startSite } from "../site.js";
-import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import { delay, waitUntil } from "../../../lib/support.ts";
+import { stored, storedSoon, texts } from "../counting.ts";
+import { startProxy } from "../http-proxy.ts";
+import { evaluate, startSite } from "../site.ts";
+import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const PAGES: Readonly<Record<string, Program>> = {
   "leave-and-return": leaveAndReturn,

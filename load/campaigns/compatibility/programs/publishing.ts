@@ -1,13 +1,13 @@
 /** Back ends that publish with the JavaScript client. */
 
-import type { Jangada } from "../../../../clients/js/src/index.js";
-import type { Address } from "../../../lib/server.js";
-import { delay } from "../../../lib/support.js";
-import type { TcpProxy } from "../../../lib/tcp-proxy.js";
-import { sign, startChat } from "../chat.js";
-import { inOrder, stored, storedSoon, succeeded, times } from "../counting.js";
-import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import type { Jangada } from "../../../../clients/js/src/index.ts";
+import type { Address } from "../../../lib/server.ts";
+import { delay } from "../../../lib/support.ts";
+import type { TcpProxy } from "../../../lib/tcp-proxy.ts";
+import { sign, startChat } from "../chat.ts";
+import { inOrder, stored, storedSoon, succeeded, times } from "../counting.ts";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const PUBLISHING: Readonly<Record<string, Program>> = {
   "expired-session": expiredSession,

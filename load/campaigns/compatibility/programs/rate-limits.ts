@@ -1,12 +1,12 @@
 /** Ordinary devices that are ahead of a limit of ten publishes a second. The limit should only slow them down. */
 
 import { once } from "node:events";
-import { publishPacket } from "../../../lib/mqtt-packets.js";
-import { connectMqtt } from "../../../lib/mqtt-socket.js";
-import { waitUntil } from "../../../lib/support.js";
-import { times } from "../counting.js";
-import { type LimitedUser, onMemberAndEdge } from "../limited-users.js";
-import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
+import { publishPacket } from "../../../lib/mqtt-packets.ts";
+import { connectMqtt } from "../../../lib/mqtt-socket.ts";
+import { waitUntil } from "../../../lib/support.ts";
+import { times } from "../counting.ts";
+import { type LimitedUser, onMemberAndEdge } from "../limited-users.ts";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.ts";
 import {
   type Batch,
   type Upload,
@@ -14,8 +14,8 @@ import {
   withMosquittoPub,
   withMqttJs,
   withPaho,
-} from "../uploaders.js";
-import { bad, type Count, good } from "../verdict.js";
+} from "../uploaders.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const RATE_LIMITS: Readonly<Record<string, Program>> = {
   "alarm-after-readings": alarmAfterReadings,

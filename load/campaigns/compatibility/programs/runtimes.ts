@@ -1,13 +1,13 @@
 /** Compatibility programs that run the JavaScript client in a browser or a Cloudflare Worker, where the caller can be ended at any time. */
 
 import { join } from "node:path";
-import { launchBrowser } from "../../../lib/browser.js";
-import { delay } from "../../../lib/support.js";
-import { installWorkerd, startWorker } from "../../../lib/workerd.js";
-import { stored, storedSoon, succeeded, times } from "../counting.js";
-import { bundle } from "../site.js";
-import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
-import { type Count, good } from "../verdict.js";
+import { launchBrowser } from "../../../lib/browser.ts";
+import { delay } from "../../../lib/support.ts";
+import { installWorkerd, startWorker } from "../../../lib/workerd.ts";
+import { stored, storedSoon, succeeded, times } from "../counting.ts";
+import { bundle } from "../site.ts";
+import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.ts";
+import { type Count, good } from "../verdict.ts";
 
 export const RUNTIMES: Readonly<Record<string, Program>> = {
   "cloudflare-worker": cloudflareWorker,

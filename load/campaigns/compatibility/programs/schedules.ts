@@ -1,11 +1,11 @@
 /** Schedules on a node whose wall clock is set back. */
 
-import { delay } from "../../../lib/support.js";
-import { WallClocks } from "../../../lib/wall-clocks.js";
-import { until } from "../../harness/campaign.js";
-import { stored, storedSoon } from "../counting.js";
-import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import { delay } from "../../../lib/support.ts";
+import { WallClocks } from "../../../lib/wall-clocks.ts";
+import { until } from "../../harness/campaign.ts";
+import { stored, storedSoon } from "../counting.ts";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const SCHEDULES: Readonly<Record<string, Program>> = {
   "wildcard-schedule": wildcardSchedule,

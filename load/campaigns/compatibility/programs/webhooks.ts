@@ -3,10 +3,10 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { waitUntil } from "../../../lib/support.js";
-import { times } from "../counting.js";
-import { type Program, type Stage, urlOf } from "../stage.js";
-import { type Count, good } from "../verdict.js";
+import { waitUntil } from "../../../lib/support.ts";
+import { times } from "../counting.ts";
+import { type Program, type Stage, urlOf } from "../stage.ts";
+import { type Count, good } from "../verdict.ts";
 
 export const WEBHOOKS: Readonly<Record<string, Program>> = {
   "occasional-429": (stage) => deliverBacklog(stage, 20, ""),

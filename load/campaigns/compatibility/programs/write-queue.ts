@@ -1,12 +1,12 @@
 /** Programs whose publishes wait in the JavaScript client, and must keep their author and their place. */
 
-import type { Jangada } from "../../../../clients/js/src/index.js";
-import { delay, waitUntil } from "../../../lib/support.js";
-import { sign, startChat } from "../chat.js";
-import { inOrder, stored, succeeded, times } from "../counting.js";
-import { type Action, startProxy } from "../http-proxy.js";
-import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
-import { bad, type Count, good } from "../verdict.js";
+import type { Jangada } from "../../../../clients/js/src/index.ts";
+import { delay, waitUntil } from "../../../lib/support.ts";
+import { sign, startChat } from "../chat.ts";
+import { inOrder, stored, succeeded, times } from "../counting.ts";
+import { type Action, startProxy } from "../http-proxy.ts";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.ts";
+import { bad, type Count, good } from "../verdict.ts";
 
 export const WRITE_QUEUE: Readonly<Record<string, Program>> = {
   "new-user-while-waiting": (stage) => changeOfUser(stage, "reset"),

@@ -5,13 +5,13 @@
  * retained.
  */
 
-import type { HistoryRecord } from "../../../lib/http-client.js";
-import { delay } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { stopCleanly } from "../../harness/node-ends.js";
-import { SLOTS } from "../site.js";
-import { counterIn, type Feature, type Stage } from "../stage.js";
-import { expectWaited, Timetable } from "../timetable.js";
+import type { HistoryRecord } from "../../../lib/http-client.ts";
+import { delay } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { stopCleanly } from "../../harness/node-ends.ts";
+import { SLOTS } from "../site.ts";
+import { counterIn, type Feature, type Stage } from "../stage.ts";
+import { expectWaited, Timetable } from "../timetable.ts";
 
 const FILTER = "$alarms/+/alarms/#";
 const WAIT_MS = 2_000;

@@ -6,14 +6,14 @@
 
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
-import { findProgram } from "../../../lib/paths.js";
-import { type Address, startServer } from "../../../lib/server.js";
-import { delay, freePort, inParallel, waitUntil } from "../../../lib/support.js";
-import { TcpProxy } from "../../../lib/tcp-proxy.js";
-import { mosquittoIn } from "../../bridge-comparison/brokers.js";
-import { PATIENCE_MS, until } from "../../harness/campaign.js";
-import { judge, type SideName, type Taken, type Verdict, violationsOf } from "../bridge-checker.js";
-import { allOf, type Feature, RETRY_MS, type Stage } from "../stage.js";
+import { findProgram } from "../../../lib/paths.ts";
+import { type Address, startServer } from "../../../lib/server.ts";
+import { delay, freePort, inParallel, waitUntil } from "../../../lib/support.ts";
+import { TcpProxy } from "../../../lib/tcp-proxy.ts";
+import { mosquittoIn } from "../../bridge-comparison/brokers.ts";
+import { PATIENCE_MS, until } from "../../harness/campaign.ts";
+import { judge, type SideName, type Taken, type Verdict, violationsOf } from "../bridge-checker.ts";
+import { allOf, type Feature, RETRY_MS, type Stage } from "../stage.ts";
 
 const PREFIX = "site-7/";
 const SIDES = ["near", "far"] as const;

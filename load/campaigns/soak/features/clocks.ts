@@ -3,10 +3,10 @@
  * which must not affect stored or delayed messages.
  */
 
-import type { HistoryRecord } from "../../../lib/http-client.js";
-import { until } from "../../harness/campaign.js";
-import type { Feature, Stage } from "../stage.js";
-import { expectWaited } from "../timetable.js";
+import type { HistoryRecord } from "../../../lib/http-client.ts";
+import { until } from "../../harness/campaign.ts";
+import type { Feature, Stage } from "../stage.ts";
+import { expectWaited } from "../timetable.ts";
 
 const DAY_MS = 86_400_000;
 const READINGS = 200;

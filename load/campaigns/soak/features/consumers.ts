@@ -6,12 +6,12 @@ import {
   JSON_BODY,
   type Pulled,
   type PulledJob,
-} from "../../../lib/consumer-api.js";
-import { delay, inParallel, waitUntil } from "../../../lib/support.js";
-import { PATIENCE_MS } from "../../harness/campaign.js";
-import { Ledger, type Note, natureOf } from "../jobs-ledger.js";
-import { type Feature, isPassing, jsonOf, type Request, type Stage } from "../stage.js";
-import { expectWaited } from "../timetable.js";
+} from "../../../lib/consumer-api.ts";
+import { delay, inParallel, waitUntil } from "../../../lib/support.ts";
+import { PATIENCE_MS } from "../../harness/campaign.ts";
+import { Ledger, type Note, natureOf } from "../jobs-ledger.ts";
+import { type Feature, isPassing, jsonOf, type Request, type Stage } from "../stage.ts";
+import { expectWaited } from "../timetable.ts";
 
 const PATH = "/consumers/jobs";
 

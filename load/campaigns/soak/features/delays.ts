@@ -1,11 +1,11 @@
 /** Tests delayed messages over HTTP and over MQTT at QoS 2. Each must arrive once and not early, and a cancelled one must never arrive. */
 
-import { repeatable } from "../../../lib/retained-api.js";
-import { delay, inParallel } from "../../../lib/support.js";
-import { untilEqual } from "../../harness/campaign.js";
-import { KeptSession } from "../../harness/kept-session.js";
-import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
-import { Timetable } from "../timetable.js";
+import { repeatable } from "../../../lib/retained-api.ts";
+import { delay, inParallel } from "../../../lib/support.ts";
+import { untilEqual } from "../../harness/campaign.ts";
+import { KeptSession } from "../../harness/kept-session.ts";
+import { type Feature, jsonOf, type Request, type Stage } from "../stage.ts";
+import { Timetable } from "../timetable.ts";
 
 const TOPIC = "delays/due";
 const DELAY_MS = { min: 500, max: 12_000 } as const;

@@ -1,10 +1,10 @@
 /** A greedy user floods one feature after another, reusing the same names. A second user at the same process must still be served. */
-import type { ClusterNode } from "../../../lib/cluster-node.js";
-import { BATCH_BODY, JSON_BODY } from "../../../lib/consumer-api.js";
-import { askOnce } from "../../../lib/http-client.js";
-import { openSse } from "../../../lib/sse-stream.js";
-import { isSuccess } from "../../harness/publishers.js";
-import type { Feature, Request, Stage } from "../stage.js";
+import type { ClusterNode } from "../../../lib/cluster-node.ts";
+import { BATCH_BODY, JSON_BODY } from "../../../lib/consumer-api.ts";
+import { askOnce } from "../../../lib/http-client.ts";
+import { openSse } from "../../../lib/sse-stream.ts";
+import { isSuccess } from "../../harness/publishers.ts";
+import type { Feature, Request, Stage } from "../stage.ts";
 
 const MODEST = "modest";
 const DOCUMENT = "/topic/retained?topic=greedy/document";

@@ -3,16 +3,16 @@
  * at another node. An abandoned write must never overtake a later write, and the last value must be the retained value.
  */
 
-import type { ClusterNode } from "../../../lib/cluster-node.js";
-import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
-import type { Address } from "../../../lib/server.js";
-import { waitUntil } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { isSuccess } from "../../harness/publishers.js";
-import { ClientStore, type Outbound } from "../../harness/strict-client.js";
-import { Register } from "../register.js";
-import { SLOTS } from "../site.js";
-import { counterIn, type Feature, isPassing, RETRY_MS, type Stage } from "../stage.js";
+import type { ClusterNode } from "../../../lib/cluster-node.ts";
+import { type HistoryRecord, topicPath } from "../../../lib/http-client.ts";
+import type { Address } from "../../../lib/server.ts";
+import { waitUntil } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { isSuccess } from "../../harness/publishers.ts";
+import { ClientStore, type Outbound } from "../../harness/strict-client.ts";
+import { Register } from "../register.ts";
+import { SLOTS } from "../site.ts";
+import { counterIn, type Feature, isPassing, RETRY_MS, type Stage } from "../stage.ts";
 
 const PAUSE_MS = 500;
 const ACK_TIMEOUT_MS = 1_000;

@@ -1,8 +1,8 @@
 /** Writes an archive once, and lets every member compress it. It then reads the archive repeatedly: by topic, by filter and by time. */
 
-import { type HistoryRecord, metricOf } from "../../../lib/http-client.js";
-import { until } from "../../harness/campaign.js";
-import type { Feature, Stage } from "../stage.js";
+import { type HistoryRecord, metricOf } from "../../../lib/http-client.ts";
+import { until } from "../../harness/campaign.ts";
+import type { Feature, Stage } from "../stage.ts";
 
 const DEVICES = 20;
 const READINGS = 3;

@@ -4,9 +4,9 @@
  * must get the stored messages and then the live ones, without a gap or a duplicate.
  */
 import type { IPublishPacket } from "mqtt-packet";
-import { waitUntil } from "../../../lib/support.js";
-import { ClientStore } from "../../harness/strict-client.js";
-import { type Feature, RETRY_MS, type Stage } from "../stage.js";
+import { waitUntil } from "../../../lib/support.ts";
+import { ClientStore } from "../../harness/strict-client.ts";
+import { type Feature, RETRY_MS, type Stage } from "../stage.ts";
 
 const TOPIC = "past/readings";
 const LAST = 20;

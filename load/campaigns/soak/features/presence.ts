@@ -4,14 +4,14 @@
  * only after its grace period.
  */
 
-import type { ClusterNode } from "../../../lib/cluster-node.js";
-import { eventsOf, openTab, payloadsOf } from "../../../lib/presence.js";
-import { openSse, type SseStream } from "../../../lib/sse-stream.js";
-import { delay } from "../../../lib/support.js";
-import { pick, until, untilEqual } from "../../harness/campaign.js";
-import { SLOTS } from "../site.js";
-import { type Feature, RETRY_MS, type Stage } from "../stage.js";
-import { expectWaited } from "../timetable.js";
+import type { ClusterNode } from "../../../lib/cluster-node.ts";
+import { eventsOf, openTab, payloadsOf } from "../../../lib/presence.ts";
+import { openSse, type SseStream } from "../../../lib/sse-stream.ts";
+import { delay } from "../../../lib/support.ts";
+import { pick, until, untilEqual } from "../../harness/campaign.ts";
+import { SLOTS } from "../site.ts";
+import { type Feature, RETRY_MS, type Stage } from "../stage.ts";
+import { expectWaited } from "../timetable.ts";
 
 const GRACE_SECONDS = 2;
 /** A grace period that is long enough for a member to come back after it was declared down. */

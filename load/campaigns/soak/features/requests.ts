@@ -7,12 +7,12 @@
 import { deepStrictEqual } from "node:assert";
 import { connect } from "mqtt";
 import type { IPublishPacket } from "mqtt-packet";
-import type { Answer } from "../../../lib/http-client.js";
-import { repeatable } from "../../../lib/retained-api.js";
-import { delay } from "../../../lib/support.js";
-import { PATIENCE_MS, until } from "../../harness/campaign.js";
-import { SLOTS } from "../site.js";
-import { counterIn, type Feature, RETRY_MS, type Request, type Stage } from "../stage.js";
+import type { Answer } from "../../../lib/http-client.ts";
+import { repeatable } from "../../../lib/retained-api.ts";
+import { delay } from "../../../lib/support.ts";
+import { PATIENCE_MS, until } from "../../harness/campaign.ts";
+import { SLOTS } from "../site.ts";
+import { counterIn, type Feature, RETRY_MS, type Request, type Stage } from "../stage.ts";
 
 const TOPIC = "requests/asked";
 /** The topic of a responder that replies on its own fixed topic, instead of on the request's response topic. */

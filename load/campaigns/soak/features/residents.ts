@@ -4,12 +4,12 @@
  * serve each client again, or disconnect it so that it reconnects.
  */
 
-import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.js";
-import type { Address } from "../../../lib/server.js";
-import { PATIENCE_MS } from "../../harness/campaign.js";
-import { Numbering } from "../../harness/deliveries.js";
-import { SLOTS } from "../site.js";
-import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
+import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.ts";
+import type { Address } from "../../../lib/server.ts";
+import { PATIENCE_MS } from "../../harness/campaign.ts";
+import { Numbering } from "../../harness/deliveries.ts";
+import { SLOTS } from "../site.ts";
+import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.ts";
 
 /** How long a request for a job waits. This exceeds the test's timeout, so that a retry cannot hide a request that is stuck. */
 const WAIT_MS = 2 * PATIENCE_MS;

@@ -6,13 +6,13 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import type { ClusterNode } from "../../../lib/cluster-node.js";
-import { bytesUnder } from "../../../lib/disk-use.js";
-import type { HistoryRecord } from "../../../lib/http-client.js";
-import { noise } from "../../../lib/noise.js";
-import { until } from "../../harness/campaign.js";
-import { RETENTION_MIB } from "../site.js";
-import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
+import type { ClusterNode } from "../../../lib/cluster-node.ts";
+import { bytesUnder } from "../../../lib/disk-use.ts";
+import type { HistoryRecord } from "../../../lib/http-client.ts";
+import { noise } from "../../../lib/noise.ts";
+import { until } from "../../harness/campaign.ts";
+import { RETENTION_MIB } from "../site.ts";
+import { type Feature, jsonOf, type Request, type Stage } from "../stage.ts";
 
 const LAST = 10;
 const NOISE_BYTES = 3_000;

@@ -1,9 +1,9 @@
 /** Registers two schedules repeatedly at any node. They must keep their times, never fire twice, and stop when they are cancelled. */
 
-import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
-import { delay } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { counterIn, type Feature, type Stage } from "../stage.js";
+import { type HistoryRecord, topicPath } from "../../../lib/http-client.ts";
+import { delay } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { counterIn, type Feature, type Stage } from "../stage.ts";
 
 const PERIOD_MS = 2_000;
 const RULES = {

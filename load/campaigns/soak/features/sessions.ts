@@ -1,6 +1,6 @@
 /** Persistent sessions at QoS 1 and 2, whose clients change their node every few seconds. They have to get every message, in order. */
-import { Crew } from "../../harness/crew.js";
-import type { Feature, Stage } from "../stage.js";
+import { Crew } from "../../harness/crew.ts";
+import type { Feature, Stage } from "../stage.ts";
 
 export async function begin(stage: Stage): Promise<Feature> {
   const { site, random, report, login, anyNode } = stage;

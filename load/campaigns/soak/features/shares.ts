@@ -1,10 +1,10 @@
 /** A shared subscription at QoS 2, whose clients have persistent sessions and move between nodes. Each message must reach exactly one client. */
-import { until } from "../../harness/campaign.js";
-import { Audit } from "../../harness/deliveries.js";
-import { History } from "../../harness/history.js";
-import { checkSessions } from "../../harness/inspect.js";
-import { KeptSession } from "../../harness/kept-session.js";
-import { counterIn, type Feature, type Stage } from "../stage.js";
+import { until } from "../../harness/campaign.ts";
+import { Audit } from "../../harness/deliveries.ts";
+import { History } from "../../harness/history.ts";
+import { checkSessions } from "../../harness/inspect.ts";
+import { KeptSession } from "../../harness/kept-session.ts";
+import { counterIn, type Feature, type Stage } from "../stage.ts";
 
 const TOPIC = "shares/work";
 const LEVELS = [4, 5, 5] as const;

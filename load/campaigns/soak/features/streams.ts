@@ -1,12 +1,12 @@
 /** Event streams that change their node and resume from their last id. Each has to get every publisher's messages, in order. */
 
-import { topicPath } from "../../../lib/http-client.js";
-import { waitUntil } from "../../../lib/support.js";
-import { PATIENCE_MS } from "../../harness/campaign.js";
-import { ResumingStream } from "../../harness/follower.js";
-import { FILLER, fill } from "../fill.js";
-import { payloadOf, RowReader, Rows } from "../rows.js";
-import type { Feature, Stage } from "../stage.js";
+import { topicPath } from "../../../lib/http-client.ts";
+import { waitUntil } from "../../../lib/support.ts";
+import { PATIENCE_MS } from "../../harness/campaign.ts";
+import { ResumingStream } from "../../harness/follower.ts";
+import { FILLER, fill } from "../fill.ts";
+import { payloadOf, RowReader, Rows } from "../rows.ts";
+import type { Feature, Stage } from "../stage.ts";
 
 const TOPICS: readonly string[] = ["streams/a", "streams/b", "streams/c/deep"];
 /** The payload size, which is large enough that the log is compacted and segments are removed every minute or two. */

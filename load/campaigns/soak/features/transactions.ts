@@ -1,6 +1,6 @@
 /** Tests transactions. Clients at any node compete for a counter, an expiring lock, the fields of one document, and short job leases. */
 
-import type { Pulled, PulledJob } from "../../../lib/consumer-api.js";
+import type { Pulled, PulledJob } from "../../../lib/consumer-api.ts";
 import {
   type Ask,
   bodyOf,
@@ -10,13 +10,13 @@ import {
   readValue,
   repeatable,
   writing,
-} from "../../../lib/retained-api.js";
-import { delay, inParallel } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { Bank } from "../bank.js";
-import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../bank-audit.js";
-import { allOf, type Feature, isPassing, type Stage } from "../stage.js";
-import { expectWaited } from "../timetable.js";
+} from "../../../lib/retained-api.ts";
+import { delay, inParallel } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { Bank } from "../bank.ts";
+import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../bank-audit.ts";
+import { allOf, type Feature, isPassing, type Stage } from "../stage.ts";
+import { expectWaited } from "../timetable.ts";
 
 const RIVALS = ["a", "b"] as const;
 /** How long the lock lasts, and also how long a job's lease lasts. */

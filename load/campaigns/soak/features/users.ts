@@ -1,10 +1,10 @@
 /** A guest repeatedly gains and loses permission for a topic. After each revocation, its stream must end, and its reads and writes must fail. */
 
-import { topicPath } from "../../../lib/http-client.js";
-import type { Address } from "../../../lib/server.js";
-import { openSse } from "../../../lib/sse-stream.js";
-import { until } from "../../harness/campaign.js";
-import type { Feature, Stage } from "../stage.js";
+import { topicPath } from "../../../lib/http-client.ts";
+import type { Address } from "../../../lib/server.ts";
+import { openSse } from "../../../lib/sse-stream.ts";
+import { until } from "../../harness/campaign.ts";
+import type { Feature, Stage } from "../stage.ts";
 
 /** The number of topics. With this many, every node has applied a topic's last revocation before the topic is used again. */
 const TOPICS = 100;

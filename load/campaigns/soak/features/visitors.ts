@@ -3,8 +3,8 @@
  * members of a shared subscription, and topics. It also checks that QoS 0 messages arrive at most once and in order,
  * and that a deleted topic keeps no retained message.
  */
-import { topicPath } from "../../../lib/http-client.js";
-import { type Feature, RETRY_MS, type Stage } from "../stage.js";
+import { topicPath } from "../../../lib/http-client.ts";
+import { type Feature, RETRY_MS, type Stage } from "../stage.ts";
 
 const TOPIC = "visitors/loose";
 const LOOSE = { payloadBytes: 200, burst: 20, pauseMs: 100 } as const;

@@ -1,10 +1,10 @@
 /** A webhook endpoint that is sometimes down. It must get every message, signed and with a stable id, and each topic's messages in order. */
 
-import { freePort, inParallel } from "../../../lib/support.js";
-import { until } from "../../harness/campaign.js";
-import { Numbering } from "../../harness/deliveries.js";
-import { Receiver } from "../../harness/webhook-receiver.js";
-import type { Feature, Stage } from "../stage.js";
+import { freePort, inParallel } from "../../../lib/support.ts";
+import { until } from "../../harness/campaign.ts";
+import { Numbering } from "../../harness/deliveries.ts";
+import { Receiver } from "../../harness/webhook-receiver.ts";
+import type { Feature, Stage } from "../stage.ts";
 
 const PATH = "/consumers/webhook";
 const TOPICS = 3;

@@ -1,6 +1,6 @@
-import { SLOTS } from "../site.js";
-import type { Feature, Stage } from "../stage.js";
-import { Timetable } from "../timetable.js";
+import { SLOTS } from "../site.ts";
+import type { Feature, Stage } from "../stage.ts";
+import { Timetable } from "../timetable.ts";
 
 const TOPIC = "wills/gone";
 const DELAY_SECONDS = 5;

@@ -6,8 +6,8 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
-import { asError, systemCode } from "../../../../common/errors.js";
-import { noteWarning } from "../../base/output.js";
+import { asError, systemCode } from "../../../../common/errors.ts";
+import { noteWarning } from "../../base/output.ts";
 
 /** The key of the entries whose cluster was not recorded. */
 const UNKNOWN_CLUSTER = "";

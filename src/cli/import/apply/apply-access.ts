@@ -3,19 +3,19 @@
  * removed there.
  */
 
-import { type AccessGrant, ADMINS, EVERYONE, USERS } from "../../../base/access/model.js";
-import { whyNoMatch } from "../../../base/access/unmatchable.js";
-import type { Imported, MosquittoFiles } from "../../../services/security/mosquitto-files.js";
-import { addUser, formatGrant, formatImported, importAccess } from "../../access/api.js";
-import { noteClosed } from "../../access/warnings.js";
-import { noteWarning, oneLine } from "../../base/output.js";
-import { clientOf } from "../../remote/api.js";
-import { clusterOf } from "../../remote/node-facts.js";
-import { formatAclReport } from "../plan/acl-report.js";
-import type { Plan } from "../plan/plan.js";
-import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
-import { AccessRecord } from "./access-record.js";
-import { abbreviateNames, type ImportRun } from "./run.js";
+import { type AccessGrant, ADMINS, EVERYONE, USERS } from "../../../base/access/model.ts";
+import { whyNoMatch } from "../../../base/access/unmatchable.ts";
+import type { Imported, MosquittoFiles } from "../../../services/security/mosquitto-files.ts";
+import { addUser, formatGrant, formatImported, importAccess } from "../../access/api.ts";
+import { noteClosed } from "../../access/warnings.ts";
+import { noteWarning, oneLine } from "../../base/output.ts";
+import { clientOf } from "../../remote/api.ts";
+import { clusterOf } from "../../remote/node-facts.ts";
+import { formatAclReport } from "../plan/acl-report.ts";
+import type { Plan } from "../plan/plan.ts";
+import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.ts";
+import { AccessRecord } from "./access-record.ts";
+import { abbreviateNames, type ImportRun } from "./run.ts";
 
 const userEntry = (name: string): string => `user ${name}`;
 const grantEntry = (grant: Record<keyof AccessGrant, string>): string => `grant ${formatGrant(grant)}`;

@@ -5,12 +5,12 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import type { Consumer } from "../../../../clients/js/src/administration/consumer-types.js";
-import { hasCode, JangadaError } from "../../../../clients/js/src/base/errors.js";
-import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
-import { noteWarning } from "../../base/output.js";
-import type { PlannedBridge } from "../plan/bridges.js";
-import type { ImportRun } from "./run.js";
+import type { Consumer } from "../../../../clients/js/src/administration/consumer-types.ts";
+import { hasCode, JangadaError } from "../../../../clients/js/src/base/errors.ts";
+import type { BridgeMapping } from "../../../../clients/js/src/wire.ts";
+import { noteWarning } from "../../base/output.ts";
+import type { PlannedBridge } from "../plan/bridges.ts";
+import type { ImportRun } from "./run.ts";
 
 const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */

@@ -4,15 +4,15 @@
  * told to skip them.
  */
 
-import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
-import { counted, noteWarning } from "../../base/output.js";
-import type { Plan } from "../plan/plan.js";
-import { findConsumer, isWaiting } from "./apply-bridges.js";
-import type { ImportedMessage } from "./connection.js";
-import type { Retained } from "./read-retained.js";
-import { abbreviateNames, type ImportRun } from "./run.js";
-import { sortRetained, writeRetained } from "./write-retained.js";
+import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.ts";
+import { filterMatches } from "../../../base/topic-names/topic-name.ts";
+import { counted, noteWarning } from "../../base/output.ts";
+import type { Plan } from "../plan/plan.ts";
+import { findConsumer, isWaiting } from "./apply-bridges.ts";
+import type { ImportedMessage } from "./connection.ts";
+import type { Retained } from "./read-retained.ts";
+import { abbreviateNames, type ImportRun } from "./run.ts";
+import { sortRetained, writeRetained } from "./write-retained.ts";
 
 /**
  * Returns warnings if the import may have missed some of mosquitto's retained messages. mosquitto's ACL may

@@ -7,8 +7,8 @@ import type { Duplex } from "node:stream";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { IConnackPacket, IConnectPacket, Packet } from "mqtt-packet";
 import WebSocket, { createWebSocketStream } from "ws";
-import { MqttClient } from "../../../protocols/mqtt-client/client.js";
-import { encodeClientPublish, type Publish } from "../../../protocols/mqtt-client/publish.js";
+import { MqttClient } from "../../../protocols/mqtt-client/client.ts";
+import { encodeClientPublish, type Publish } from "../../../protocols/mqtt-client/publish.ts";
 
 export type ImportedMessage = Publish;
 

@@ -5,18 +5,18 @@
 import { randomBytes } from "node:crypto";
 import querystring from "node:querystring";
 import { type ConnectionOptions, rootCertificates } from "node:tls";
-import { asError, systemCode } from "../../../../common/errors.js";
-import { ConfigError } from "../../../base/errors.js";
-import { decodeLeniently } from "../../../config/encoding.js";
-import { fileText } from "../../access/read-input.js";
-import { ClientFailure } from "../../base/failure.js";
-import { askHidden } from "../../base/hidden-input.js";
-import { oneLine } from "../../base/output.js";
-import { clientContext, clientPair } from "../../tls/client-files.js";
-import { tlsCause } from "../../tls/tls-failure.js";
-import { readFileBytes } from "../conf/paths.js";
-import type { Plan } from "../plan/plan.js";
-import { ImportConnection, type ImportDialOptions } from "./connection.js";
+import { asError, systemCode } from "../../../../common/errors.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { decodeLeniently } from "../../../config/encoding.ts";
+import { fileText } from "../../access/read-input.ts";
+import { ClientFailure } from "../../base/failure.ts";
+import { askHidden } from "../../base/hidden-input.ts";
+import { oneLine } from "../../base/output.ts";
+import { clientContext, clientPair } from "../../tls/client-files.ts";
+import { tlsCause } from "../../tls/tls-failure.ts";
+import { readFileBytes } from "../conf/paths.ts";
+import type { Plan } from "../plan/plan.ts";
+import { ImportConnection, type ImportDialOptions } from "./connection.ts";
 
 export interface FromOptions {
   readonly "from-password-file"?: string;

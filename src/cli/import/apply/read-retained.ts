@@ -5,9 +5,9 @@
  * 2. Subscribe to those topics in batches at QoS 2, so that each message arrives with its own QoS.
  */
 import type { QoS } from "mqtt-packet";
-import { ClientFailure } from "../../base/failure.js";
-import type { ImportConnection, ImportDialOptions, ImportedMessage } from "./connection.js";
-import { connectOld, oldFailure } from "./old-broker.js";
+import { ClientFailure } from "../../base/failure.ts";
+import type { ImportConnection, ImportDialOptions, ImportedMessage } from "./connection.ts";
+import { connectOld, oldFailure } from "./old-broker.ts";
 
 export interface Retained {
   readonly messages: readonly ImportedMessage[];

@@ -1,8 +1,8 @@
 /** The state and output helpers shared by the steps that import data into a node. */
 
-import type { Consumers } from "../../../../clients/js/src/administration/consumers.js";
-import { note, oneLine, print } from "../../base/output.js";
-import { clientOf } from "../../remote/api.js";
+import type { Consumers } from "../../../../clients/js/src/administration/consumers.ts";
+import { note, oneLine, print } from "../../base/output.ts";
+import { clientOf } from "../../remote/api.ts";
 
 const NAMED_MAX = 5;
 

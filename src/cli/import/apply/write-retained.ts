@@ -5,16 +5,16 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import { addressAt } from "../../../../clients/js/src/requests/address.js";
-import type { Envelope } from "../../../../clients/js/src/wire.js";
-import { asError } from "../../../../common/errors.js";
-import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { ClientFailure } from "../../base/failure.js";
-import { payloadIn } from "../../pub/records.js";
-import { rowsOf } from "../../remote/api.js";
-import { credentialsFor, mqttAuthFailure } from "../../remote/credentials.js";
-import { clientTls } from "../../tls/client-tls.js";
-import { ImportConnection, type ImportedMessage } from "./connection.js";
+import { addressAt } from "../../../../clients/js/src/requests/address.ts";
+import type { Envelope } from "../../../../clients/js/src/wire.ts";
+import { asError } from "../../../../common/errors.ts";
+import { isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { ClientFailure } from "../../base/failure.ts";
+import { payloadIn } from "../../pub/records.ts";
+import { rowsOf } from "../../remote/api.ts";
+import { credentialsFor, mqttAuthFailure } from "../../remote/credentials.ts";
+import { clientTls } from "../../tls/client-tls.ts";
+import { ImportConnection, type ImportedMessage } from "./connection.ts";
 
 export interface Sorted {
   readonly fresh: readonly ImportedMessage[];

@@ -4,11 +4,11 @@
  */
 import { statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
-import { systemCode } from "../../../../common/errors.js";
-import { formatExactBytes } from "../../../../common/units.js";
-import { limits } from "../../../base/limits/limits.js";
-import { decodeText } from "../../../config/encoding.js";
-import { readUpTo } from "../../../config/paths.js";
+import { systemCode } from "../../../../common/errors.ts";
+import { formatExactBytes } from "../../../../common/units.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { decodeText } from "../../../config/encoding.ts";
+import { readUpTo } from "../../../config/paths.ts";
 
 /** The error for a missing, unreadable or invalid input file. Its message states the cause and the remedy. */
 export class UnusableFile extends Error {}

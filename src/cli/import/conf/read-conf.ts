@@ -4,10 +4,10 @@
  */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { nearestWord } from "../../../config/nearest.js";
-import { ConfLine, Section } from "./line.js";
-import { NUMBERS, SCOPES, type Scope, SWITCHES, scopeOf } from "./options.js";
-import { locate, readText, UnusableFile, unusableFileError } from "./paths.js";
+import { nearestWord } from "../../../config/nearest.ts";
+import { ConfLine, Section } from "./line.ts";
+import { NUMBERS, SCOPES, type Scope, SWITCHES, scopeOf } from "./options.ts";
+import { locate, readText, UnusableFile, unusableFileError } from "./paths.ts";
 
 export type MosquittoVersion = "1.6" | "2.0" | "2.1";
 

@@ -2,9 +2,9 @@
  * Applies the annotations of InfluxDB's CSV to its records. They are rows such as `#datatype` above each table,
  * or parts of the header's cells, as in `temp|double`. Other files pass through unchanged.
  */
-import { isNoValue } from "../../../../common/no-value.js";
-import type { SourceValue } from "../readings/source.js";
-import { isDate, parseTime } from "./times.js";
+import { isNoValue } from "../../../../common/no-value.ts";
+import type { SourceValue } from "../readings/source.ts";
+import { isDate, parseTime } from "./times.ts";
 
 const ANNOTATION = /^#(datatype|group|default|constant|concat|timezone)(?: +(.*))?$/;
 const TYPES =

@@ -1,14 +1,14 @@
 /** Decides which columns of a CSV file hold values and which name the sensor, and their decimal marks. */
-import { quoted } from "../../../../common/format.js";
-import { ConfigError } from "../../../base/errors.js";
-import { placeholdersOf } from "../readings/mapping.js";
-import type { NeedFlag } from "../readings/needed-flags.js";
-import type { CsvOptions } from "../readings/options.js";
-import { isHomeAssistant, tooWide } from "./layout.js";
-import type { DecimalMark } from "./numbers.js";
-import { ColumnEvidence, type Survey } from "./survey.js";
-import type { Table } from "./table.js";
-import { columnNamed, wordsOf } from "./time-columns.js";
+import { quoted } from "../../../../common/format.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { placeholdersOf } from "../readings/mapping.ts";
+import type { NeedFlag } from "../readings/needed-flags.ts";
+import type { CsvOptions } from "../readings/options.ts";
+import { isHomeAssistant, tooWide } from "./layout.ts";
+import type { DecimalMark } from "./numbers.ts";
+import { ColumnEvidence, type Survey } from "./survey.ts";
+import type { Table } from "./table.ts";
+import { columnNamed, wordsOf } from "./time-columns.ts";
 
 /** Matches the names of columns whose whole numbers identify a sensor. */
 const IDENTIFIER =

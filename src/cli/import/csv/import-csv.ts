@@ -1,22 +1,22 @@
 /** `jangada import csv`: determines how a file is written, and then converts its rows to readings. */
-import { formatCount, quoted } from "../../../../common/format.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { listed, SERIES_MAX, tooManySeries } from "../readings/mapping.js";
-import type { NeedFlag } from "../readings/needed-flags.js";
-import type { CsvOptions } from "../readings/options.js";
-import { importReadings } from "../readings/pipeline.js";
-import { NoRows, type RowSink, type SourceFile, type SourceValue } from "../readings/source.js";
-import { withNormalizedNames } from "../readings/unicode.js";
-import { typedValueOf } from "./annotations.js";
-import { type Columns, chooseColumns } from "./columns.js";
-import { detectLayout, separatorName } from "./layout.js";
-import { isState, parseNumber } from "./numbers.js";
-import { RepeatedHours } from "./repeated-hours.js";
-import { Survey } from "./survey.js";
-import { type DataRow, notATime, type RowVisitor, Table } from "./table.js";
-import { isEndName } from "./time-columns.js";
-import type { TimeFormat } from "./times.js";
-import { chooseZone, type FileZone, instantsOf } from "./zones.js";
+import { formatCount, quoted } from "../../../../common/format.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { listed, SERIES_MAX, tooManySeries } from "../readings/mapping.ts";
+import type { NeedFlag } from "../readings/needed-flags.ts";
+import type { CsvOptions } from "../readings/options.ts";
+import { importReadings } from "../readings/pipeline.ts";
+import { NoRows, type RowSink, type SourceFile, type SourceValue } from "../readings/source.ts";
+import { withNormalizedNames } from "../readings/unicode.ts";
+import { typedValueOf } from "./annotations.ts";
+import { type Columns, chooseColumns } from "./columns.ts";
+import { detectLayout, separatorName } from "./layout.ts";
+import { isState, parseNumber } from "./numbers.ts";
+import { RepeatedHours } from "./repeated-hours.ts";
+import { Survey } from "./survey.ts";
+import { type DataRow, notATime, type RowVisitor, Table } from "./table.ts";
+import { isEndName } from "./time-columns.ts";
+import type { TimeFormat } from "./times.ts";
+import { chooseZone, type FileZone, instantsOf } from "./zones.ts";
 
 /** The column roles and cell formats of a CSV file, as detected or as set by flags. */
 interface Dialect extends Columns {

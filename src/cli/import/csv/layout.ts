@@ -1,13 +1,13 @@
 /** Detects the separator, the header and the time's columns from the first records of a CSV file. */
-import { isNoValue } from "../../../../common/no-value.js";
-import { ConfigError } from "../../../base/errors.js";
-import type { CsvOptions } from "../readings/options.js";
-import { NoRows, type SourceFile } from "../readings/source.js";
-import type { CsvRecord } from "./annotations.js";
-import { isState, parseNumber } from "./numbers.js";
-import { MalformedCsv, recordsOf } from "./records.js";
-import { columnNamed, detectTimeColumns, isTimeName } from "./time-columns.js";
-import { isClock, isDate } from "./times.js";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import type { CsvOptions } from "../readings/options.ts";
+import { NoRows, type SourceFile } from "../readings/source.ts";
+import type { CsvRecord } from "./annotations.ts";
+import { isState, parseNumber } from "./numbers.ts";
+import { MalformedCsv, recordsOf } from "./records.ts";
+import { columnNamed, detectTimeColumns, isTimeName } from "./time-columns.ts";
+import { isClock, isDate } from "./times.ts";
 
 const SAMPLE_RECORDS = 200;
 export const COLUMNS_MAX = 4_096;

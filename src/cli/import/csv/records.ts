@@ -1,10 +1,10 @@
 /** Splits a CSV file into records, and numbers their lines. */
 
 import { parse } from "csv-parse";
-import { ClientFailure } from "../../base/failure.js";
-import type { SourceFile } from "../readings/source.js";
-import { normalize } from "../readings/unicode.js";
-import { Annotations, type CsvRecord } from "./annotations.js";
+import { ClientFailure } from "../../base/failure.ts";
+import type { SourceFile } from "../readings/source.ts";
+import { normalize } from "../readings/unicode.ts";
+import { Annotations, type CsvRecord } from "./annotations.ts";
 
 const RECORD_BYTES_MAX = 1_024 * 1_024;
 const LINE_BREAK = /\r\n|\r|\n/g;

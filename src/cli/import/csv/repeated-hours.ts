@@ -1,8 +1,8 @@
 /** Uses the order of rows to place local times that occur twice, when daylight saving time ends. */
-import { formatCount } from "../../../../common/format.js";
-import { DAY_MS } from "../../../../common/units.js";
-import { ConfigError } from "../../../base/errors.js";
-import type { RowSink, SourceRow } from "../readings/source.js";
+import { formatCount } from "../../../../common/format.ts";
+import { DAY_MS } from "../../../../common/units.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import type { RowSink, SourceRow } from "../readings/source.ts";
 
 const HELD_ROWS_MAX = 200_000;
 

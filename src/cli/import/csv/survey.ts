@@ -2,11 +2,11 @@
  * The first pass over a CSV file, which collects evidence for the date format, the decimal mark and the type
  * of each column. It reads every row, because the first day after the 12th or the first fraction may be late.
  */
-import { ConfigError } from "../../../base/errors.js";
-import type { NeedFlag } from "../readings/needed-flags.js";
-import { isState, parseNumber } from "./numbers.js";
-import type { DataRow, Table } from "./table.js";
-import { DETECTED_FORMATS, isClock, isDate, type TimeFormat } from "./times.js";
+import { ConfigError } from "../../../base/errors.ts";
+import type { NeedFlag } from "../readings/needed-flags.ts";
+import { isState, parseNumber } from "./numbers.ts";
+import type { DataRow, Table } from "./table.ts";
+import { DETECTED_FORMATS, isClock, isDate, type TimeFormat } from "./times.ts";
 
 /** Matches the numbers that weather stations and loggers write for a missing value, such as -999. */
 const SENTINEL = /^-9{3,5}(?:[.,](?:00?|9+))?$/;

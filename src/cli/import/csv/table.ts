@@ -1,10 +1,10 @@
 /** Separates the data rows of a CSV file from titles, comments, totals and repeated headers. */
-import { quoted } from "../../../../common/format.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { RowFilter } from "../readings/mapping.js";
-import type { CsvOptions } from "../readings/options.js";
-import type { SourceFile } from "../readings/source.js";
-import { type CsvRecord, isTextType } from "./annotations.js";
+import { quoted } from "../../../../common/format.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { RowFilter } from "../readings/mapping.ts";
+import type { CsvOptions } from "../readings/options.ts";
+import type { SourceFile } from "../readings/source.ts";
+import { type CsvRecord, isTextType } from "./annotations.ts";
 import {
   COLUMNS_MAX,
   HOME_ASSISTANT_COLUMNS,
@@ -12,10 +12,10 @@ import {
   type Layout,
   namesOf,
   tooWide,
-} from "./layout.js";
-import { parseNumber } from "./numbers.js";
-import { recordsOf } from "./records.js";
-import { parseTime, timeTextOf, type WrittenTime } from "./times.js";
+} from "./layout.ts";
+import { parseNumber } from "./numbers.ts";
+import { recordsOf } from "./records.ts";
+import { parseTime, timeTextOf, type WrittenTime } from "./times.ts";
 
 const TOTAL = /^(?:(?:grand |sub)?tota+l[es]?|sum|summe|gesamt\w*|average|mean|min(?:imum)?|max(?:imum)?)\b/i;
 

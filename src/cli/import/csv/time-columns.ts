@@ -1,9 +1,9 @@
 /** Finds the columns of a CSV file that hold the time of each row. */
-import { quoted } from "../../../../common/format.js";
-import { ConfigError } from "../../../base/errors.js";
-import { listed } from "../readings/mapping.js";
-import { parseNumber } from "./numbers.js";
-import { isClock, isDate, parseTime } from "./times.js";
+import { quoted } from "../../../../common/format.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { listed } from "../readings/mapping.ts";
+import { parseNumber } from "./numbers.ts";
+import { isClock, isDate, parseTime } from "./times.ts";
 
 const TIME_WORD =
   /\b(?:date\w*|time(?:stamp)?|\w*datum|dat[ao]|fecha|day|tag|dag|jour|ts|epoch|unix\w*|utc|(?:uhr)?zeit(?:stempel|punkt)?|tijd\w*|tid|hour|heure|h?ora|horodat\w+|uur|start|begin\w*|from|von|van|created|changed|updated|yyyy\w*|hh)\b/;

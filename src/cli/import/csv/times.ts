@@ -1,6 +1,6 @@
 /** Parses the dates and times of CSV files. A date such as 03/04/2026 gets one result for each format. */
-import { DAY_MS } from "../../../../common/units.js";
-import type { CsvOptions } from "../readings/options.js";
+import { DAY_MS } from "../../../../common/units.ts";
+import type { CsvOptions } from "../readings/options.ts";
 
 export type TimeFormat = NonNullable<CsvOptions["time-format"]>;
 

@@ -1,10 +1,10 @@
 /** Converts the local times of a CSV file to UTC, including those around daylight saving transitions. */
-import { ConfigError } from "../../../base/errors.js";
-import { beforeClockChange, occurrencesIn, ZONE_RULE, zoneNamed } from "../../../config/zone.js";
-import { LocalTime } from "../../../store/series/local-time.js";
-import type { NeedFlag } from "../readings/needed-flags.js";
-import type { CsvOptions } from "../readings/options.js";
-import { parseOffset } from "./times.js";
+import { ConfigError } from "../../../base/errors.ts";
+import { beforeClockChange, occurrencesIn, ZONE_RULE, zoneNamed } from "../../../config/zone.ts";
+import { LocalTime } from "../../../store/series/local-time.ts";
+import type { NeedFlag } from "../readings/needed-flags.ts";
+import type { CsvOptions } from "../readings/options.ts";
+import { parseOffset } from "./times.ts";
 
 const ZONE_IN_HEADER =
   /(?:Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific)\/[\w/-]+|(?:UTC|GMT)(?: ?[+-]\d[\d:]*)?(?![a-z])/i;

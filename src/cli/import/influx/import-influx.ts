@@ -1,11 +1,11 @@
 /** `jangada import influx`: turns the points of an InfluxDB export into rows for the import pipeline. */
-import { ConfigError } from "../../../base/errors.js";
-import { note } from "../../base/output.js";
-import { importReadings } from "../readings/pipeline.js";
-import type { RowReader, RowSink } from "../readings/source.js";
-import { normalize, withNormalizedNames } from "../readings/unicode.js";
-import { type LineHandler, type Point, parseLineProtocol } from "./line-protocol.js";
-import type { InfluxOptions } from "./options.js";
+import { ConfigError } from "../../../base/errors.ts";
+import { note } from "../../base/output.ts";
+import { importReadings } from "../readings/pipeline.ts";
+import type { RowReader, RowSink } from "../readings/source.ts";
+import { normalize, withNormalizedNames } from "../readings/unicode.ts";
+import { type LineHandler, type Point, parseLineProtocol } from "./line-protocol.ts";
+import type { InfluxOptions } from "./options.ts";
 
 type Precision = NonNullable<InfluxOptions["precision"]>;
 

@@ -7,8 +7,8 @@
  */
 
 import { StringDecoder } from "node:string_decoder";
-import type { SourceValue } from "../readings/source.js";
-import { normalize } from "../readings/unicode.js";
+import type { SourceValue } from "../readings/source.ts";
+import { normalize } from "../readings/unicode.ts";
 
 export interface Point {
   readonly measurement: string;

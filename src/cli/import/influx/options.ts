@@ -1,7 +1,7 @@
 /** The flags that only `jangada import influx` has. */
-import { oneOf } from "../../../config/kinds.js";
-import type { Given } from "../../base/command.js";
-import type { ReadingOptions } from "../readings/options.js";
+import { oneOf } from "../../../config/kinds.ts";
+import type { Given } from "../../base/command.ts";
+import type { ReadingOptions } from "../readings/options.ts";
 
 export const influxOptions = {
   precision: {

@@ -1,12 +1,12 @@
 /** `jangada import json`: reads the JSON lines that `jangada import export` writes. */
 import * as z from "zod";
-import { ClientFailure } from "../../base/failure.js";
-import { NOT_NFC } from "../../base/unicode-form.js";
-import { parseTime } from "../csv/times.js";
-import { pathText } from "../readings/mapping.js";
-import type { ReadingOptions } from "../readings/options.js";
-import { importReadings } from "../readings/pipeline.js";
-import type { RowSink, SourceFile, SourceRow, SourceValue } from "../readings/source.js";
+import { ClientFailure } from "../../base/failure.ts";
+import { NOT_NFC } from "../../base/unicode-form.ts";
+import { parseTime } from "../csv/times.ts";
+import { pathText } from "../readings/mapping.ts";
+import type { ReadingOptions } from "../readings/options.ts";
+import { importReadings } from "../readings/pipeline.ts";
+import type { RowSink, SourceFile, SourceRow, SourceValue } from "../readings/source.ts";
 
 /** The maximum length of a line. It is above the size of any reading that a node accepts. */
 const LINE_LENGTH_MAX = 4 * 1_024 * 1_024;

@@ -1,7 +1,7 @@
 /** Formats the lines of a mosquitto ACL file that work differently after the import. */
-import type { Imported } from "../../../services/security/mosquitto-files.js";
-import { formatSuggestedGrant } from "../../access/api.js";
-import { VERDICT_LABELS } from "../conf/line.js";
+import type { Imported } from "../../../services/security/mosquitto-files.ts";
+import { formatSuggestedGrant } from "../../access/api.ts";
+import { VERDICT_LABELS } from "../conf/line.ts";
 
 /** Returns the part of the report that lists the lines of the ACL file at `path` which work differently. */
 export function formatAclReport(path: string, rules: Omit<Imported, "changes">): readonly string[] {

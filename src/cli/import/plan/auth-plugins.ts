@@ -6,8 +6,8 @@
  * The import leaves that setting to the user, so that no passwords are sent to a service that has not been
  * adapted yet.
  */
-import type { ConfLine, Section, VerdictKind } from "../conf/line.js";
-import { PLUGIN_OPTION } from "../conf/options.js";
+import type { ConfLine, Section, VerdictKind } from "../conf/line.ts";
+import { PLUGIN_OPTION } from "../conf/options.ts";
 
 const EXPECTED_RESPONSE =
   '{"user": NAME, "grants": [{"right": "read", "filter": FILTER}]} to accept a client, and status 403 to refuse it';

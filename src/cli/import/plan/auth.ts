@@ -2,15 +2,15 @@
  * Plans the import of authentication and authorization. mosquitto can configure them per listener, whereas a
  * cluster has one set of rules.
  */
-import { isLoopback } from "../../../config/hosts.js";
-import type { ConfLine, Section } from "../conf/line.js";
-import { PLUGIN_OPTION } from "../conf/options.js";
-import { readText } from "../conf/paths.js";
-import type { Conf } from "../conf/read-conf.js";
-import { addBackendVerdicts } from "./auth-plugins.js";
-import { identityLineOf, planClientCertificates } from "./certificates.js";
-import { type Draft, fileOfLine } from "./draft.js";
-import { isAnonymousByDefault, keepPagesOut, type Listener } from "./listeners.js";
+import { isLoopback } from "../../../config/hosts.ts";
+import type { ConfLine, Section } from "../conf/line.ts";
+import { PLUGIN_OPTION } from "../conf/options.ts";
+import { readText } from "../conf/paths.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import { addBackendVerdicts } from "./auth-plugins.ts";
+import { identityLineOf, planClientCertificates } from "./certificates.ts";
+import { type Draft, fileOfLine } from "./draft.ts";
+import { isAnonymousByDefault, keepPagesOut, type Listener } from "./listeners.ts";
 
 export interface RulesFile {
   readonly line: ConfLine;

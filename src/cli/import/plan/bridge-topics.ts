@@ -2,10 +2,10 @@
  * Converts a mosquitto bridge's `topic` lines to bridge mappings, including whether messages are kept or
  * dropped during an outage.
  */
-import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
-import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import type { ConfLine, Section } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
+import type { BridgeMapping } from "../../../../clients/js/src/wire.ts";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import type { ConfLine, Section } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
 
 type Way = "out" | "in";
 

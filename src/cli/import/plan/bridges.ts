@@ -1,11 +1,11 @@
 /** Converts the `connection` blocks of mosquitto.conf to request bodies for `PUT /consumers/NAME`. */
 import { hostname } from "node:os";
-import type { ConsumerSettings } from "../../../../clients/js/src/administration/consumer-types.js";
-import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.js";
-import type { ConfLine, Section } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
-import { planTopics } from "./bridge-topics.js";
-import { authoritiesOfLine, pairOfLines } from "./tls-files.js";
+import type { ConsumerSettings } from "../../../../clients/js/src/administration/consumer-types.ts";
+import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.ts";
+import type { ConfLine, Section } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import { planTopics } from "./bridge-topics.ts";
+import { authoritiesOfLine, pairOfLines } from "./tls-files.ts";
 
 export interface PlannedBridge {
   readonly name: string;

@@ -2,11 +2,11 @@
  * Plans the import of a listener that requires client certificates. A node accepts a certificate or a password,
  * and cannot require both, so any password user makes it more open than that listener.
  */
-import type { ConfLine, Section } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
-import type { Draft } from "./draft.js";
-import type { Listener } from "./listeners.js";
-import { authoritiesOfLine } from "./tls-files.js";
+import type { ConfLine, Section } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import type { Draft } from "./draft.ts";
+import type { Listener } from "./listeners.ts";
+import { authoritiesOfLine } from "./tls-files.ts";
 
 /** What decides, besides the certificate, whether a client of a listener gets in. */
 export interface OtherChecks {

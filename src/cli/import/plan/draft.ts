@@ -2,9 +2,9 @@
  * Collects the results of planning an import: the node's settings, and remarks that do not belong to any line
  * of mosquitto.conf.
  */
-import { ConfigError } from "../../../base/errors.js";
-import type { ConfLine, Verdict, VerdictKind } from "../conf/line.js";
-import { UnusableFile } from "../conf/paths.js";
+import { ConfigError } from "../../../base/errors.ts";
+import type { ConfLine, Verdict, VerdictKind } from "../conf/line.ts";
+import { UnusableFile } from "../conf/paths.ts";
 
 export type SettingValue = string | number | boolean;
 

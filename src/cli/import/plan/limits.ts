@@ -1,10 +1,10 @@
 /** Converts mosquitto's limits and log level to node settings. */
 
-import { formatExactBytes } from "../../../../common/units.js";
-import { SETTINGS } from "../../../config/settings.js";
-import type { Conf } from "../conf/read-conf.js";
-import type { Draft } from "./draft.js";
-import type { Listener } from "./listeners.js";
+import { formatExactBytes } from "../../../../common/units.ts";
+import { SETTINGS } from "../../../config/settings.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import type { Draft } from "./draft.ts";
+import type { Listener } from "./listeners.ts";
 
 /**
  * The largest value that the setting `max-payload-bytes` accepts. This constant and the next three duplicate

@@ -1,11 +1,11 @@
 /** Maps mosquitto's listeners to a node's four client ports, which share one address and one certificate. */
 import { networkInterfaces } from "node:os";
-import { isLoopback } from "../../../config/hosts.js";
-import { SETTINGS } from "../../../config/settings.js";
-import type { ConfLine, Section } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
-import type { Draft } from "./draft.js";
-import { pairOfLines } from "./tls-files.js";
+import { isLoopback } from "../../../config/hosts.ts";
+import { SETTINGS } from "../../../config/settings.ts";
+import type { ConfLine, Section } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import type { Draft } from "./draft.ts";
+import { pairOfLines } from "./tls-files.ts";
 
 type PortName = "mqtt-port" | "mqtts-port" | "http-port" | "https-port";
 

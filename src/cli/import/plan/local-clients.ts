@@ -2,12 +2,12 @@
  * Suggests workarounds for mosquitto's local clients that a node cannot serve unchanged: clients of a Unix
  * socket, and clients that connected anonymously while all others had to authenticate.
  */
-import { isLoopback } from "../../../config/hosts.js";
-import type { ConfLine, Section } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
-import type { AuthPlan } from "./auth.js";
-import type { Draft } from "./draft.js";
-import type { Listener } from "./listeners.js";
+import { isLoopback } from "../../../config/hosts.ts";
+import type { ConfLine, Section } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import type { AuthPlan } from "./auth.ts";
+import type { Draft } from "./draft.ts";
+import type { Listener } from "./listeners.ts";
 
 const SPARE_PORT = 1884;
 

@@ -1,6 +1,6 @@
 /** Finds the lines of mosquitto.conf whose protection a node cannot reproduce. They stop the import. */
-import type { Verdict } from "../conf/line.js";
-import type { Plan } from "./plan.js";
+import type { Verdict } from "../conf/line.ts";
+import type { Plan } from "./plan.ts";
 
 const isOpening = ({ kind }: Verdict): boolean => kind === "opener";
 

@@ -2,7 +2,7 @@
  * What the import report says about each mosquitto option that is not converted to a Jangada setting, user or
  * bridge.
  */
-import type { ConfLine, VerdictKind } from "../conf/line.js";
+import type { ConfLine, VerdictKind } from "../conf/line.ts";
 
 /**
  * A rule for what the import report says about certain mosquitto.conf options. The first matching rule wins.

@@ -1,21 +1,21 @@
 /** Plans how each line of mosquitto.conf is imported. Planning reads files but changes nothing. */
 
-import { type AccessChange, ANONYMOUS, type CertificateId, EVERYONE } from "../../../base/access/model.js";
-import { ConfigError } from "../../../base/errors.js";
-import { loadConfig } from "../../../config/config.js";
-import type { ServeConfig } from "../../../config/serve-config.js";
-import type { Imported } from "../../../services/security/mosquitto-files.js";
-import type { Verdict } from "../conf/line.js";
-import type { Conf } from "../conf/read-conf.js";
-import { type AuthPlan, planAuth } from "./auth.js";
-import { type PlannedBridge, planBridges } from "./bridges.js";
-import { Draft, type SettingValue } from "./draft.js";
-import { planLimits } from "./limits.js";
-import { type Listener, planListeners } from "./listeners.js";
-import { planLocalClients } from "./local-clients.js";
-import { addDefaultVerdict } from "./other-options.js";
-import { planRevocations } from "./revocations.js";
-import { checkRules } from "./rules.js";
+import { type AccessChange, ANONYMOUS, type CertificateId, EVERYONE } from "../../../base/access/model.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { loadConfig } from "../../../config/config.ts";
+import type { ServeConfig } from "../../../config/serve-config.ts";
+import type { Imported } from "../../../services/security/mosquitto-files.ts";
+import type { Verdict } from "../conf/line.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import { type AuthPlan, planAuth } from "./auth.ts";
+import { type PlannedBridge, planBridges } from "./bridges.ts";
+import { Draft, type SettingValue } from "./draft.ts";
+import { planLimits } from "./limits.ts";
+import { type Listener, planListeners } from "./listeners.ts";
+import { planLocalClients } from "./local-clients.ts";
+import { addDefaultVerdict } from "./other-options.ts";
+import { planRevocations } from "./revocations.ts";
+import { checkRules } from "./rules.ts";
 
 export interface Plan {
   readonly conf: Conf;

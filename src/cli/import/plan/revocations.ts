@@ -1,12 +1,12 @@
 /** Reads the `crlfile` of each listener that requires client certificates. */
 import { X509Certificate } from "node:crypto";
-import type { CertificateId } from "../../../base/access/model.js";
-import { readCertificateId } from "../../../services/security/certificate-ids.js";
-import { readCrlFile } from "../../certs/crl.js";
-import type { Conf } from "../conf/read-conf.js";
-import { type Draft, fileOfLine } from "./draft.js";
-import type { Listener } from "./listeners.js";
-import { authoritiesOfLine } from "./tls-files.js";
+import type { CertificateId } from "../../../base/access/model.ts";
+import { readCertificateId } from "../../../services/security/certificate-ids.ts";
+import { readCrlFile } from "../../certs/crl.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import { type Draft, fileOfLine } from "./draft.ts";
+import type { Listener } from "./listeners.ts";
+import { authoritiesOfLine } from "./tls-files.ts";
 
 /** Returns the certificates to revoke. Call it after `planAuth`, which decides whether certificates log in. */
 export function planRevocations(conf: Conf, listeners: readonly Listener[], draft: Draft): CertificateId[] {

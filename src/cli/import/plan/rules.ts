@@ -2,14 +2,14 @@
  * Builds the body of `POST /access/import` from mosquitto's password and ACL files, and previews the
  * resulting users and grants.
  */
-import { JangadaError } from "../../../base/errors.js";
-import type { DenyTarget } from "../../../services/security/mosquitto-acl-deny.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { DenyTarget } from "../../../services/security/mosquitto-acl-deny.ts";
 import {
   type Imported,
   importOfMosquitto,
   type MosquittoFiles,
-} from "../../../services/security/mosquitto-files.js";
-import type { AuthPlan, RulesFile } from "./auth.js";
+} from "../../../services/security/mosquitto-files.ts";
+import type { AuthPlan, RulesFile } from "./auth.ts";
 
 /**
  * The name of the administrator that the mosquitto import creates if there are no other users, because access

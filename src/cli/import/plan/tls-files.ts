@@ -8,11 +8,11 @@ import {
   type CertificatePair,
   pairOf,
   type TlsFile,
-} from "../../../services/security/certificate-files.js";
-import type { ConfLine } from "../conf/line.js";
-import { readFileBytes, UnusableFile, unusableFileError } from "../conf/paths.js";
-import type { Conf } from "../conf/read-conf.js";
-import { fileOfLine } from "./draft.js";
+} from "../../../services/security/certificate-files.ts";
+import type { ConfLine } from "../conf/line.ts";
+import { readFileBytes, UnusableFile, unusableFileError } from "../conf/paths.ts";
+import type { Conf } from "../conf/read-conf.ts";
+import { fileOfLine } from "./draft.ts";
 
 const tlsFile = (path: string): TlsFile => ({ place: path, bytes: readFileBytes(path) });
 

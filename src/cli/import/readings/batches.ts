@@ -1,12 +1,12 @@
 /** Joins the sorted values of a file into readings, one for each topic and time. */
 import { isDeepStrictEqual } from "node:util";
-import { quoted } from "../../../../common/format.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { type FileLines, placeText } from "./file-lines.js";
-import type { TargetField, TargetTopic } from "./mapping.js";
-import type { ReadingOptions } from "./options.js";
-import type { Entry } from "./sorter.js";
-import { textLengthOf } from "./source.js";
+import { quoted } from "../../../../common/format.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { type FileLines, placeText } from "./file-lines.ts";
+import type { TargetField, TargetTopic } from "./mapping.ts";
+import type { ReadingOptions } from "./options.ts";
+import type { Entry } from "./sorter.ts";
+import { textLengthOf } from "./source.ts";
 
 /** The approximate size of a batch of readings. Each value counts as `VALUE_BYTES` plus its text. */
 const BATCH_BYTES = 400_000;

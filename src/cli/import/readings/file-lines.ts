@@ -2,9 +2,9 @@
  * Numbers the lines of several files consecutively, so that one number says where a value is from, and a later
  * file's values sort after those of an earlier one.
  */
-import { quoted } from "../../../../common/format.js";
-import type { TargetTopic } from "./mapping.js";
-import type { Entry } from "./sorter.js";
+import { quoted } from "../../../../common/format.ts";
+import type { TargetTopic } from "./mapping.ts";
+import type { Entry } from "./sorter.ts";
 
 /** How many changes of file are remembered for each field, to notice files that alternate. */
 const RECENT_FILES_MAX = 64;

@@ -3,12 +3,12 @@ import { closeSync, createReadStream, fstatSync, openSync, read, statSync } from
 import { pipeline, Readable } from "node:stream";
 import { promisify } from "node:util";
 import { createGunzip } from "node:zlib";
-import { asError } from "../../../../common/errors.js";
-import { ConfigError } from "../../../base/errors.js";
-import { FileDecoder, markedEncoding, strictDecoder } from "../../../config/encoding.js";
-import { ClientFailure } from "../../base/failure.js";
-import type { SourceFile } from "./source.js";
-import { TemporaryFile } from "./temporary-file.js";
+import { asError } from "../../../../common/errors.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { FileDecoder, markedEncoding, strictDecoder } from "../../../config/encoding.ts";
+import { ClientFailure } from "../../base/failure.ts";
+import type { SourceFile } from "./source.ts";
+import { TemporaryFile } from "./temporary-file.ts";
 
 const CHUNK_BYTES = 16 * 1_024;
 const GZIP_SIGNATURE = "1f8b";

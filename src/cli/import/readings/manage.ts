@@ -1,13 +1,13 @@
 /** `jangada import ls`, `export` and `rm`, which act on readings that have been imported. */
-import { Imports } from "../../../../clients/js/src/administration/imports.js";
-import { formatBytes, formatCount } from "../../../../common/format.js";
-import { removalsText } from "../../../../common/removals.js";
-import { isWildcard } from "../../../base/topic-names/topic-name.js";
-import { deferOutputErrors, note, print, report } from "../../base/output.js";
-import { sendTo } from "../../remote/api.js";
-import { type Consent, confirmLoss, countRemovals } from "../../remote/confirmation.js";
-import { selectNode } from "../../remote/select-node.js";
-import type { ReadingOptions } from "./options.js";
+import { Imports } from "../../../../clients/js/src/administration/imports.ts";
+import { formatBytes, formatCount } from "../../../../common/format.ts";
+import { removalsText } from "../../../../common/removals.ts";
+import { isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { deferOutputErrors, note, print, report } from "../../base/output.ts";
+import { sendTo } from "../../remote/api.ts";
+import { type Consent, confirmLoss, countRemovals } from "../../remote/confirmation.ts";
+import { selectNode } from "../../remote/select-node.ts";
+import type { ReadingOptions } from "./options.ts";
 
 async function importsOf(given: ReadingOptions): Promise<Imports> {
   return new Imports(sendTo(await selectNode(given)));

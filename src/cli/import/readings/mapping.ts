@@ -1,13 +1,13 @@
 /** Decides in which topic and field each value of a file is stored, as the flags of the import say. */
-import { quoted } from "../../../../common/format.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { ConfigError } from "../../../base/errors.js";
-import { parseField } from "../../../base/fields/syntax.js";
-import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import type { NeedFlag } from "./needed-flags.js";
-import type { ReadingOptions } from "./options.js";
-import type { Entry } from "./sorter.js";
-import type { SourceRow, SourceValue } from "./source.js";
+import { quoted } from "../../../../common/format.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { parseField } from "../../../base/fields/syntax.ts";
+import { isTopicName } from "../../../base/topic-names/topic-name.ts";
+import type { NeedFlag } from "./needed-flags.ts";
+import type { ReadingOptions } from "./options.ts";
+import type { Entry } from "./sorter.ts";
+import type { SourceRow, SourceValue } from "./source.ts";
 
 /** The maximum number of series in one file. A series is one field of one sensor. */
 export const SERIES_MAX = 100_000;

@@ -2,7 +2,7 @@
  * Collects the flags that an import still needs. The check of the files continues with a guess for each, so
  * that one run reports them all. Nothing is imported or previewed then.
  */
-import { ConfigError } from "../../../base/errors.js";
+import { ConfigError } from "../../../base/errors.ts";
 
 const SHOWN_MAX = 20;
 

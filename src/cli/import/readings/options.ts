@@ -1,7 +1,7 @@
 /** The flags for importing readings: those of all file formats, and those of CSV. */
-import { count, oneOf, printable, text, toggle } from "../../../config/kinds.js";
-import { flagsOf, type Given, jsonOption, repeatable } from "../../base/command.js";
-import type { NodeOptions } from "../../remote/select-node.js";
+import { count, oneOf, printable, text, toggle } from "../../../config/kinds.ts";
+import { flagsOf, type Given, jsonOption, repeatable } from "../../base/command.ts";
+import type { NodeOptions } from "../../remote/select-node.ts";
 
 export const readingOptions = {
   topic: {

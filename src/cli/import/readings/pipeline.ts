@@ -3,26 +3,26 @@
  * so an import that is refused leaves nothing on the node.
  */
 import { setImmediate } from "node:timers/promises";
-import { Imports } from "../../../../clients/js/src/administration/imports.js";
-import { EARLIEST_MS } from "../../../../common/device-time.js";
-import { formatCount, quoted } from "../../../../common/format.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { DAY_MS } from "../../../../common/units.js";
-import { ConfigError } from "../../../base/errors.js";
-import { ClientFailure } from "../../base/failure.js";
-import { deferOutputErrors, note, noteWarning, oneLine } from "../../base/output.js";
-import { ProgressLine } from "../../base/progress.js";
-import { retryingSender } from "../../pub/publisher.js";
-import { selectNode } from "../../remote/select-node.js";
-import { batchesOf, type ReadingBatch } from "./batches.js";
-import { FileLines, placeText } from "./file-lines.js";
-import { InputFile } from "./input-file.js";
-import { Mapping } from "./mapping.js";
-import { NeededFlags } from "./needed-flags.js";
-import type { ReadingOptions } from "./options.js";
-import { Sorter } from "./sorter.js";
-import { NoRows, type RowReader, type RowSink, type SourceRow } from "./source.js";
-import { Summary } from "./summary.js";
+import { Imports } from "../../../../clients/js/src/administration/imports.ts";
+import { EARLIEST_MS } from "../../../../common/device-time.ts";
+import { formatCount, quoted } from "../../../../common/format.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { DAY_MS } from "../../../../common/units.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { ClientFailure } from "../../base/failure.ts";
+import { deferOutputErrors, note, noteWarning, oneLine } from "../../base/output.ts";
+import { ProgressLine } from "../../base/progress.ts";
+import { retryingSender } from "../../pub/publisher.ts";
+import { selectNode } from "../../remote/select-node.ts";
+import { batchesOf, type ReadingBatch } from "./batches.ts";
+import { FileLines, placeText } from "./file-lines.ts";
+import { InputFile } from "./input-file.ts";
+import { Mapping } from "./mapping.ts";
+import { NeededFlags } from "./needed-flags.ts";
+import type { ReadingOptions } from "./options.ts";
+import { Sorter } from "./sorter.ts";
+import { NoRows, type RowReader, type RowSink, type SourceRow } from "./source.ts";
+import { Summary } from "./summary.ts";
 
 const BAD_ROWS_SHOWN = 20;
 const CAUSE_LENGTH_MAX = 400;

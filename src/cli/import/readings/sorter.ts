@@ -1,6 +1,6 @@
 /** An external merge sort, which orders the values of a file by topic and time without holding them all. */
-import { type SourceValue, textLengthOf } from "./source.js";
-import { TemporaryFile } from "./temporary-file.js";
+import { type SourceValue, textLengthOf } from "./source.ts";
+import { TemporaryFile } from "./temporary-file.ts";
 
 /** One value of the file. Its topic and field are indexes into the tables of `Mapping`. */
 export type Entry = readonly [topic: number, timeMs: number, line: number, field: number, value: SourceValue];

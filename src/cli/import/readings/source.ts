@@ -1,5 +1,5 @@
 /** The interface between the readers of file formats and the pipeline that imports their rows. */
-import { ConfigError } from "../../../base/errors.js";
+import { ConfigError } from "../../../base/errors.ts";
 
 /** A value of the file. `null` says that the sensor had none, which ends a value that a series holds. */
 export type SourceValue = number | string | boolean | null | readonly unknown[];

@@ -1,12 +1,12 @@
 /** Counts what an import has read and stored, and prints its preview and its result. */
-import type { ImportResult } from "../../../../clients/js/src/administration/imports.js";
-import { formatCount, formatSpan, quoted } from "../../../../common/format.js";
-import { ClientFailure } from "../../base/failure.js";
-import { noteWarning, report } from "../../base/output.js";
-import type { FileReading, ReadingBatch } from "./batches.js";
-import { type FileLines, placeText } from "./file-lines.js";
-import { pathText } from "./mapping.js";
-import type { ReadingOptions } from "./options.js";
+import type { ImportResult } from "../../../../clients/js/src/administration/imports.ts";
+import { formatCount, formatSpan, quoted } from "../../../../common/format.ts";
+import { ClientFailure } from "../../base/failure.ts";
+import { noteWarning, report } from "../../base/output.ts";
+import type { FileReading, ReadingBatch } from "./batches.ts";
+import { type FileLines, placeText } from "./file-lines.ts";
+import { pathText } from "./mapping.ts";
+import type { ReadingOptions } from "./options.ts";
 
 const READINGS_SHOWN = 10;
 const TOPICS_SHOWN = 20;

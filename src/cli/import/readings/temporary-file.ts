@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { appendFileSync, closeSync, openSync, readSync, unlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { asError } from "../../../../common/errors.js";
-import { ClientFailure } from "../../base/failure.js";
+import { asError } from "../../../../common/errors.ts";
+import { ClientFailure } from "../../base/failure.ts";
 
 /**
  * An append-only temporary file. It is unlinked as soon as it is open, so the operating system frees its

@@ -3,7 +3,7 @@
  * letter as it first met it, in the flags or in the file. Both spellings are then one name, and a file that has
  * only one keeps it, as a device that publishes to the same topic does.
  */
-import type { CsvOptions, ReadingOptions } from "./options.js";
+import type { CsvOptions, ReadingOptions } from "./options.ts";
 
 type NamingFlags = ReadingOptions & Pick<CsvOptions, "time" | "text" | "missing">;
 

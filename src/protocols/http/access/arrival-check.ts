@@ -3,15 +3,15 @@
  * administrator, so it serves neither a proxy's visitors nor a page that uses DNS rebinding.
  */
 import { hostname } from "node:os";
-import { isLoopback } from "../../../config/hosts.js";
-import { shellWord } from "../../../services/overview/health/problems.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { NO_PROXIES, refusesProxied, refusesUntil } from "../../../services/security/open-node.js";
-import type { TransportOptions } from "../../listen/ports.js";
-import type { MaybeProxied } from "../../listen/proxy-header.js";
-import { type HttpProblem, problemOf } from "../problem.js";
-import { HostNames, nameIn } from "../request/origins.js";
-import type { RequestHead } from "../request/request-head.js";
+import { isLoopback } from "../../../config/hosts.ts";
+import { shellWord } from "../../../services/overview/health/problems.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { NO_PROXIES, refusesProxied, refusesUntil } from "../../../services/security/open-node.ts";
+import type { TransportOptions } from "../../listen/ports.ts";
+import type { MaybeProxied } from "../../listen/proxy-header.ts";
+import { type HttpProblem, problemOf } from "../problem.ts";
+import { HostNames, nameIn } from "../request/origins.ts";
+import type { RequestHead } from "../request/request-head.ts";
 
 export interface ArrivalSettings extends Pick<TransportOptions, "tls"> {
   readonly host: string;

@@ -4,15 +4,15 @@
  */
 
 import querystring from "node:querystring";
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Identity } from "../../../base/access/model.js";
-import type { ErrorCode } from "../../../base/errors.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import { withoutReplySecret } from "../../../base/topic-names/topic-name.js";
-import { OS_USER_HEADER } from "../../../services/security/local-secret.js";
-import type { RequestHead } from "../request/request-head.js";
-import { pathOf } from "../request/topic-path.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import type { ErrorCode } from "../../../base/errors.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import { withoutReplySecret } from "../../../base/topic-names/topic-name.ts";
+import { OS_USER_HEADER } from "../../../services/security/local-secret.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import { pathOf } from "../request/topic-path.ts";
 
 /**
  * The maximum number of changes in one audit line. A large import is split over several lines, because log

@@ -1,6 +1,6 @@
 /** Validates changes to the access rules, and describes them in human-readable form. */
 
-import { problemOfChange } from "../../../base/access/check.js";
+import { problemOfChange } from "../../../base/access/check.ts";
 import {
   type AccessChange,
   adminGroupOf,
@@ -10,10 +10,10 @@ import {
   LIMIT_NAMES,
   revokerOf,
   type User,
-} from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { settingsOf } from "../../../services/security/issuers.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
+} from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { settingsOf } from "../../../services/security/issuers.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 
 /** The changes that carry out a request, and what its sender should know about them. */
 export interface Plan {

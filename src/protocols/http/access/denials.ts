@@ -2,10 +2,10 @@
  * Records authentication, permission and quota failures as client events, which operators can search. HTTP
  * has no client ids, so the events are keyed by user and address.
  */
-import type { ClientEvents } from "../../../services/overview/clients/events.js";
-import type { HttpProblem } from "../problem.js";
-import type { RequestHead } from "../request/request-head.js";
-import type { Guard } from "./guard.js";
+import type { ClientEvents } from "../../../services/overview/clients/events.ts";
+import type { HttpProblem } from "../problem.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import type { Guard } from "./guard.ts";
 
 /**
  * The error codes that are recorded as denials. `login_required` is excluded, because browsers and many

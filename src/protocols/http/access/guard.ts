@@ -5,18 +5,18 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { authenticationLimits, limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { ClusterControl } from "../../../replica/cluster-control.js";
-import { certificateOf } from "../../../services/security/client-certificate.js";
-import type { Credentials } from "../../../services/security/credentials.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { type Ticket, Tickets } from "../../../services/security/tickets.js";
-import { cookieName, cookieValue, credentialsOf } from "./headers.js";
-import { assertMet, isAccessError } from "./requirement.js";
+import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { authenticationLimits, limits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { ClusterControl } from "../../../replica/cluster-control.ts";
+import { certificateOf } from "../../../services/security/client-certificate.ts";
+import type { Credentials } from "../../../services/security/credentials.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { type Ticket, Tickets } from "../../../services/security/tickets.ts";
+import { cookieName, cookieValue, credentialsOf } from "./headers.ts";
+import { assertMet, isAccessError } from "./requirement.ts";
 
 type Request = Pick<IncomingMessage, "headers" | "socket">;
 

@@ -5,8 +5,8 @@
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { JangadaError } from "../../../base/errors.js";
-import type { Credentials } from "../../../services/security/credentials.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { Credentials } from "../../../services/security/credentials.ts";
 
 /**
  * Parses a Basic or Bearer `Authorization` header. Throws `login_failed` if it is malformed, without quoting

@@ -2,12 +2,12 @@
  * Limits what `--cors-origins '*'` gives to pages of any site. On an open node they would be administrators, so
  * they may only publish and read messages.
  */
-import { JangadaError } from "../../../base/errors.js";
-import { shellWord } from "../../../services/overview/health/problems.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { refusesUntil } from "../../../services/security/open-node.js";
-import type { Cors } from "../request/origins.js";
-import type { RequestHead } from "../request/request-head.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { shellWord } from "../../../services/overview/health/problems.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { refusesUntil } from "../../../services/security/open-node.ts";
+import type { Cors } from "../request/origins.ts";
+import type { RequestHead } from "../request/request-head.ts";
 
 /** The `operationId`s of the routes for any site, besides the publish routes and those that require nothing. */
 const FOR_ANY_SITE: ReadonlySet<string> = new Set([

@@ -3,10 +3,10 @@
  * with `--allow-anonymous`, or if the proxy adds no header. Everyone who can reach it is an administrator.
  */
 import type { IncomingMessage } from "node:http";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { isProxied } from "./arrival-check.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { isProxied } from "./arrival-check.ts";
 
 /**
  * The warning that is logged when a node without authentication seems to be behind a reverse proxy. Do not

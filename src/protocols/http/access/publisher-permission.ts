@@ -4,13 +4,13 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import type { Identity } from "../../../base/access/model.js";
-import { denialReason } from "../../../base/access/refusal-cause.js";
-import type { Gate } from "../../../services/security/gate.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { lenientFlag } from "../request/query.js";
-import type { Guard } from "./guard.js";
-import { accessError } from "./requirement.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { denialReason } from "../../../base/access/refusal-cause.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { lenientFlag } from "../request/query.ts";
+import type { Guard } from "./guard.ts";
+import { accessError } from "./requirement.ts";
 
 export const publisherQuery = {
   publisher: lenientFlag({

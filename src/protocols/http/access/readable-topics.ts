@@ -2,8 +2,8 @@
  * Lists only the topics that a client may read. Pages are filled after filtering, so neither their size nor
  * their cursors reveal other topics.
  */
-import type { Permissions } from "../../../base/access/permissions.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
 
 const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]*\//;
 

@@ -3,12 +3,12 @@
  * them.
  */
 
-import type { Identity } from "../../../base/access/model.js";
-import { DENY_RULE_APPLIES, denialReason } from "../../../base/access/refusal-cause.js";
-import { AUTHENTICATION_ENDED, JangadaError } from "../../../base/errors.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { awaitsFirstUser, NO_USERS } from "../../../services/security/open-node.js";
-import { DELAYS_FORBIDDEN } from "../../delay-rules.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { DENY_RULE_APPLIES, denialReason } from "../../../base/access/refusal-cause.ts";
+import { AUTHENTICATION_ENDED, JangadaError } from "../../../base/errors.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { awaitsFirstUser, NO_USERS } from "../../../services/security/open-node.ts";
+import { DELAYS_FORBIDDEN } from "../../delay-rules.ts";
 
 /**
  * The access levels that an HTTP route can require, each with a description of what the client needs. The

@@ -3,16 +3,16 @@
  * connection and subscription quotas.
  */
 
-import type { Identity } from "../../../base/access/model.js";
-import { narrowedBytes, type Permissions } from "../../../base/access/permissions.js";
-import { subscriptionDenialReason } from "../../../base/access/refusal-cause.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Gate } from "../../../services/security/gate.js";
-import type { UserAccount } from "../../../services/security/usage.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { assertMaySeePublishers, deliveredFilters } from "./publisher-permission.js";
-import { accessError, assertMet } from "./requirement.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { narrowedBytes, type Permissions } from "../../../base/access/permissions.ts";
+import { subscriptionDenialReason } from "../../../base/access/refusal-cause.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import type { UserAccount } from "../../../services/security/usage.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import { assertMaySeePublishers, deliveredFilters } from "./publisher-permission.ts";
+import { accessError, assertMet } from "./requirement.ts";
 
 /**
  * Restricts each requested filter to the topics that the client may read. Returns the same `set` object if

@@ -3,14 +3,14 @@
  * contains a client's identity and the topics to stream.
  */
 import type { IncomingMessage } from "node:http";
-import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import type { TicketScope } from "../../../services/security/tickets.js";
-import { Query } from "../request/query.js";
-import { REDEEMED } from "../request/ticket-address.js";
-import type { Audit } from "./audit.js";
-import type { Guard } from "./guard.js";
-import { isAccessError } from "./requirement.js";
+import { ANONYMOUS_IDENTITY } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import type { TicketScope } from "../../../services/security/tickets.ts";
+import { Query } from "../request/query.ts";
+import { REDEEMED } from "../request/ticket-address.ts";
+import type { Audit } from "./audit.ts";
+import type { Guard } from "./guard.ts";
+import { isAccessError } from "./requirement.ts";
 
 /** The `since` of each request's ticket. It is not in the query, where an event id would override it. */
 const hiddenBefore = new WeakMap<IncomingMessage, number>();

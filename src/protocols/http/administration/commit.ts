@@ -1,11 +1,11 @@
 /** Commits changes to the access rules, and declares what the routes that make them have in common. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { AccessChange } from "../../../base/access/model.js";
-import { newSigningKey } from "../../../services/security/cookies.js";
-import { assertApplicable, describeAccessChange } from "../access/changes.js";
-import { type HttpContext, submitAsAdmin } from "../context.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { AccessChange } from "../../../base/access/model.ts";
+import { newSigningKey } from "../../../services/security/cookies.ts";
+import { assertApplicable, describeAccessChange } from "../access/changes.ts";
+import { type HttpContext, submitAsAdmin } from "../context.ts";
 
 /**
  * Returns a change to the access rules that creates the key with which the cluster signs login cookies and

@@ -3,16 +3,16 @@
  * rules, so it never sets a stored user's password, and never lifts a block.
  */
 import { isDeepStrictEqual } from "node:util";
-import { quoted as forShell } from "../../../../common/format.js";
-import { type AccessChange, type AccessGrant, ADMINS, NO_LIMITS } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid } from "../../../base/errors.js";
-import { limits as accessLimits } from "../../../base/limits/limits.js";
-import { isPasswordHash } from "../../../services/security/passwords.js";
-import { type Plan, sortedGroups, UNKNOWN_PASSWORD } from "../access/changes.js";
-import { type AccessDocument, keyOfGrant, limitsRows, nameOf, withLimits } from "./document.js";
-import { issuerAsListed } from "./issuer-changes.js";
-import { freedNameWarnings, removalOf } from "./user-removal.js";
+import { quoted as forShell } from "../../../../common/format.ts";
+import { type AccessChange, type AccessGrant, ADMINS, NO_LIMITS } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { invalid } from "../../../base/errors.ts";
+import { limits as accessLimits } from "../../../base/limits/limits.ts";
+import { isPasswordHash } from "../../../services/security/passwords.ts";
+import { type Plan, sortedGroups, UNKNOWN_PASSWORD } from "../access/changes.ts";
+import { type AccessDocument, keyOfGrant, limitsRows, nameOf, withLimits } from "./document.ts";
+import { issuerAsListed } from "./issuer-changes.ts";
+import { freedNameWarnings, removalOf } from "./user-removal.ts";
 
 type UserRow = AccessDocument["users"][number];
 

@@ -1,10 +1,10 @@
 /** Represents all access rules as one JSON document: its schema, and the export. */
 
 import * as z from "zod";
-import { type AccessGrant, LIMIT_NAMES, PERMISSIONS, type UserLimits } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { switchOf } from "../../../config/kinds.js";
-import { type IssuerSettings, settingsOf, withoutSecrets } from "../../../services/security/issuers.js";
+import { type AccessGrant, LIMIT_NAMES, PERMISSIONS, type UserLimits } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { switchOf } from "../../../config/kinds.ts";
+import { type IssuerSettings, settingsOf, withoutSecrets } from "../../../services/security/issuers.ts";
 
 /**
  * Wraps a schema so that string input is first trimmed, lowercased and converted by `read`. Templates and

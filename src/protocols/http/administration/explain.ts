@@ -2,25 +2,25 @@
  * Explains why a user may or may not access a topic. The decision comes from the same permission checks that
  * the protocol servers use, and this module only derives the reason.
  */
-import { covers, expand, overlap } from "../../../base/access/filters.js";
+import { covers, expand, overlap } from "../../../base/access/filters.ts";
 import {
   type AccessGrant,
   ADMINS,
   ANONYMOUS_IDENTITY,
   type Identity,
   type Permission,
-} from "../../../base/access/model.js";
-import type { Permissions } from "../../../base/access/permissions.js";
-import { NOT_A_WORKER } from "../../../base/access/refusal-cause.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
-import { isNamedWorker, mayJoin } from "../../../state-machine/shared-subscriptions/admission.js";
-import type { HttpContext } from "../context.js";
-import { parseGroup } from "../shares/group-access.js";
-import { grantRows } from "./document.js";
+} from "../../../base/access/model.ts";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import { NOT_A_WORKER } from "../../../base/access/refusal-cause.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { isNamedWorker, mayJoin } from "../../../state-machine/shared-subscriptions/admission.ts";
+import type { HttpContext } from "../context.ts";
+import { parseGroup } from "../shares/group-access.ts";
+import { grantRows } from "./document.ts";
 
 type State = HttpContext["broker"]["state"];
 

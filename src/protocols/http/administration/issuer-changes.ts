@@ -3,25 +3,25 @@
  * again and applying a document keep the restrictions that they omit.
  */
 import { isDeepStrictEqual } from "node:util";
-import { quoted } from "../../../../common/format.js";
-import { isImpliedGroup } from "../../../base/access/check.js";
-import type { AccessChange, Issuer } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
+import { quoted } from "../../../../common/format.ts";
+import { isImpliedGroup } from "../../../base/access/check.ts";
+import type { AccessChange, Issuer } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import {
   collisionCommands,
   collisionsOf,
   describeCollision,
-} from "../../../services/security/issuer-collisions.js";
+} from "../../../services/security/issuer-collisions.ts";
 import {
   checkIssuer,
   type IssuerSettings,
   settingsOf,
   storedSettings,
-} from "../../../services/security/issuers.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { Plan } from "../access/changes.js";
+} from "../../../services/security/issuers.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { Plan } from "../access/changes.ts";
 
 type Given = Readonly<Record<string, unknown>>;
 

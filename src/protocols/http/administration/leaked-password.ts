@@ -4,14 +4,14 @@
  *
  * The commands are the node's own, because an administrator may just have replaced the password of this very request.
  */
-import { formatCount, quoted } from "../../../../common/format.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { ADMINS, type User } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
-import { quoteIfNeeded } from "../access/changes.js";
-import { type HttpContext, submitted } from "../context.js";
+import { formatCount, quoted } from "../../../../common/format.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { ADMINS, type User } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { DelayedView } from "../../../state-machine/delays/delay-view.ts";
+import { quoteIfNeeded } from "../access/changes.ts";
+import { type HttpContext, submitted } from "../context.ts";
 
 const CANCELLED_PER_STEP = 1_000;
 const NAMED_MAX = 20;

@@ -6,14 +6,14 @@ import {
   adminGroupOf,
   type Identity,
   type User,
-} from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { JangadaError } from "../../../base/errors.js";
-import { settingsOf } from "../../../services/security/issuers.js";
-import { LOCAL_SECRET_PREFIX, OS_USER_HEADER } from "../../../services/security/local-secret.js";
-import { UNKNOWN_PASSWORD } from "../access/changes.js";
-import { type HttpContext, identityOf, isExposed } from "../context.js";
-import { flag } from "../request/query.js";
+} from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { settingsOf } from "../../../services/security/issuers.ts";
+import { LOCAL_SECRET_PREFIX, OS_USER_HEADER } from "../../../services/security/local-secret.ts";
+import { UNKNOWN_PASSWORD } from "../access/changes.ts";
+import { type HttpContext, identityOf, isExposed } from "../context.ts";
+import { flag } from "../request/query.ts";
 
 export const HOW_TO_ADD_ADMINISTRATOR = `on a node's machine, jangada user add NAME --groups ${ADMINS} adds one`;
 

@@ -1,12 +1,12 @@
 /** Refuses new grants and deny rules that can match nothing, and warns about those that are probably mistakes. */
-import { placeholderWarnings } from "../../../base/access/filters.js";
-import { type AccessChange, type AccessGrant, ADMINS, BUILT_IN_GROUPS } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { whyNoMatch } from "../../../base/access/unmatchable.js";
-import { invalid } from "../../../base/errors.js";
-import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import { suggestion } from "../../../config/nearest.js";
-import { describeAccessChange, quoteIfNeeded } from "../access/changes.js";
+import { placeholderWarnings } from "../../../base/access/filters.ts";
+import { type AccessChange, type AccessGrant, ADMINS, BUILT_IN_GROUPS } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { whyNoMatch } from "../../../base/access/unmatchable.ts";
+import { invalid } from "../../../base/errors.ts";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { suggestion } from "../../../config/nearest.ts";
+import { describeAccessChange, quoteIfNeeded } from "../access/changes.ts";
 
 type NewRule = AccessGrant & { readonly op: "grant" | "deny" };
 

@@ -2,13 +2,13 @@
  * Removes users without giving anyone more access. Tokens, certificates and the login service need no stored
  * user, so a client can still log in with a removed name, and would be rid of what the record restricted.
  */
-import { quoted } from "../../../../common/format.js";
-import { type AccessChange, NO_LIMITS, revokerOf, type User } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { JangadaError } from "../../../base/errors.js";
-import { settingsOf } from "../../../services/security/issuers.js";
-import type { Plan } from "../access/changes.js";
-import { type HttpContext, submitted } from "../context.js";
+import { quoted } from "../../../../common/format.ts";
+import { type AccessChange, NO_LIMITS, revokerOf, type User } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { settingsOf } from "../../../services/security/issuers.ts";
+import type { Plan } from "../access/changes.ts";
+import { type HttpContext, submitted } from "../context.ts";
 
 /** Says why a removed user's name has to be blocked, or returns `undefined` if it does not. */
 function whyBlocked(rules: AccessRules, user: User, keepsLimits: boolean): string | undefined {

@@ -1,16 +1,16 @@
 /** Schemas and conversions for alarm rules in HTTP requests and responses. */
 import * as z from "zod";
-import { formatDurationMs, readDuration } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import { currentTextOf, jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
-import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
-import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
-import { UNUSABLE_VALUES_SINCE } from "../../../state-machine/cluster-version.js";
-import type { AlarmSettings } from "../../../state-machine/command.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { timestamp } from "../message/envelope.js";
-import { countSchema, type Json } from "../routes/route.js";
+import { formatDurationMs, readDuration } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { currentTextOf, jsonValueOf } from "../../../state-machine/alarms/alarm-message.ts";
+import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.ts";
+import { problemOfAlarm } from "../../../state-machine/alarms/criteria.ts";
+import { UNUSABLE_VALUES_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { AlarmSettings } from "../../../state-machine/command.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { timestamp } from "../message/envelope.ts";
+import { countSchema, type Json } from "../routes/route.ts";
 
 const DURATION_RULE = 'a duration with a unit, such as "90s", "10m" or "2h"';
 

@@ -4,15 +4,15 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import { missingFieldOf } from "../../../base/fields/syntax.js";
-import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
-import { Criteria, isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
-import { GRACE_MS } from "../../../state-machine/alarms/uptime.js";
-import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { submitAsAdmin } from "../context.js";
-import { flag } from "../request/query.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { missingFieldOf } from "../../../base/fields/syntax.ts";
+import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.ts";
+import { Criteria, isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.ts";
+import { GRACE_MS } from "../../../state-machine/alarms/uptime.ts";
+import type { AlarmSettings, LastReading } from "../../../state-machine/command.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { submitAsAdmin } from "../context.ts";
+import { flag } from "../request/query.ts";
 import {
   countSchema,
   type Json,
@@ -21,7 +21,7 @@ import {
   type RouteContext,
   route,
   WRITE_ERRORS,
-} from "../routes/route.js";
+} from "../routes/route.ts";
 import {
   alarmBody,
   alarmJson,
@@ -31,8 +31,8 @@ import {
   settingsJson,
   settingsOf,
   settingsSchema,
-} from "./alarm-json.js";
-import { collectLastReadings, type LastReadings } from "./last-readings.js";
+} from "./alarm-json.ts";
+import { collectLastReadings, type LastReadings } from "./last-readings.ts";
 
 /**
  * When an alarm rule is set, it is applied to the existing topics in batches of this size, one per Raft log

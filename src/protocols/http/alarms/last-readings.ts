@@ -4,20 +4,20 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { delayedTimeOf } from "../../../../common/reading-order.js";
-import { FieldScanner } from "../../../base/fields/scanner.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { TopicView } from "../../../replica/broker.js";
-import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
-import type { AlarmReading } from "../../../state-machine/alarms/commands.js";
-import { Criteria, isSameKind, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
-import { noValueWordOf, withWord } from "../../../state-machine/alarms/current-value.js";
-import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { readingTimesOf } from "../../../state-machine/reading-times.js";
-import type { HttpContext } from "../context.js";
-import { currentReading } from "../message/current-reading.js";
+import { delayedTimeOf } from "../../../../common/reading-order.ts";
+import { FieldScanner } from "../../../base/fields/scanner.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import type { TopicView } from "../../../replica/broker.ts";
+import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.ts";
+import type { AlarmReading } from "../../../state-machine/alarms/commands.ts";
+import { Criteria, isSameKind, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.ts";
+import { noValueWordOf, withWord } from "../../../state-machine/alarms/current-value.ts";
+import type { AlarmSettings, LastReading } from "../../../state-machine/command.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { readingTimesOf } from "../../../state-machine/reading-times.ts";
+import type { HttpContext } from "../context.ts";
+import { currentReading } from "../message/current-reading.ts";
 
 export interface LastReadings {
   /**

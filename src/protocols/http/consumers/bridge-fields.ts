@@ -3,10 +3,10 @@
  * are checked in protocols/bridge/destination.ts.
  */
 import * as z from "zod";
-import { limits } from "../../../base/limits/limits.js";
-import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { NOTIFICATIONS, PROTOCOLS } from "../../../services/consumers/bridge/bridge-settings.js";
-import { timestamp } from "../message/envelope.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.ts";
+import { NOTIFICATIONS, PROTOCOLS } from "../../../services/consumers/bridge/bridge-settings.ts";
+import { timestamp } from "../message/envelope.ts";
 
 /**
  * The maximum length in bytes of an MQTT string or binary value (MQTT 5.0, 1.5.4 and 1.5.6). It is also the

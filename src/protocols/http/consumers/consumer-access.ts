@@ -1,18 +1,18 @@
 /** Finds the consumer that a request names, and decides whether the client may use it. */
 import * as z from "zod";
-import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { isConsumerName } from "../../../base/topic-names/topic-name.js";
-import { workerCommand } from "../../../services/consumers/worker-steps.js";
-import type { Gate } from "../../../services/security/gate.js";
+import { ANONYMOUS, type Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { isConsumerName } from "../../../base/topic-names/topic-name.ts";
+import { workerCommand } from "../../../services/consumers/worker-steps.ts";
+import type { Gate } from "../../../services/security/gate.ts";
 import {
   type Consumer,
   mayPull,
   permissionsOfUser,
   pullsOnlyAsReader,
-} from "../../../state-machine/consumers/consumer-view.js";
-import { accessError, assertMet } from "../access/requirement.js";
-import type { HttpContext } from "../context.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import { accessError, assertMet } from "../access/requirement.ts";
+import type { HttpContext } from "../context.ts";
 
 type Context = Pick<HttpContext, "broker" | "cluster" | "consumers" | "gate">;
 

@@ -1,28 +1,28 @@
 /** The JSON representation of a consumer in HTTP responses. */
 import * as z from "zod";
-import { PRESET_NAMES } from "../../../../common/notification-presets.js";
-import type { Identity } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import { readBridge } from "../../../services/consumers/bridge/bridge-settings.js";
-import { CONSUMER_STATES } from "../../../services/overview/base/report.js";
-import { stateOf } from "../../../services/overview/health/consumers.js";
-import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import { deniedAmong } from "../../../state-machine/consumers/consumer-permissions.js";
+import { PRESET_NAMES } from "../../../../common/notification-presets.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { readBridge } from "../../../services/consumers/bridge/bridge-settings.ts";
+import { CONSUMER_STATES } from "../../../services/overview/base/report.ts";
+import { stateOf } from "../../../services/overview/health/consumers.ts";
+import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { deniedAmong } from "../../../state-machine/consumers/consumer-permissions.ts";
 import {
   type Consumer,
   hasOwnRetries,
   isBridgeDestination,
-} from "../../../state-machine/consumers/consumer-view.js";
-import type { Dates } from "../../../state-machine/stream/calendar.js";
-import { describeBridge } from "../../bridge/destination.js";
-import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
-import { mayName } from "../access/readable-topics.js";
-import type { HttpContext } from "../context.js";
-import { timestamp } from "../message/envelope.js";
-import { bridgeFields, bridgeState } from "./bridge-fields.js";
-import { isAuthorizedWorker } from "./consumer-access.js";
-import { retryFields } from "./retries.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import type { Dates } from "../../../state-machine/stream/calendar.ts";
+import { describeBridge } from "../../bridge/destination.ts";
+import { describeDestination, type ShownDestination } from "../../webhook/destination.ts";
+import { mayName } from "../access/readable-topics.ts";
+import type { HttpContext } from "../context.ts";
+import { timestamp } from "../message/envelope.ts";
+import { bridgeFields, bridgeState } from "./bridge-fields.ts";
+import { isAuthorizedWorker } from "./consumer-access.ts";
+import { retryFields } from "./retries.ts";
 
 /** The placeholder that replaces a value which the client may not see. */
 const HIDDEN = "***";

@@ -1,29 +1,29 @@
 /** Schemas, defaults and validation for the consumer settings that clients send. */
 
 import * as z from "zod";
-import { PRESET_NAMES } from "../../../../common/notification-presets.js";
-import { isGroupName, isUserName } from "../../../base/access/check.js";
-import { overlap } from "../../../base/access/filters.js";
-import { denialReason, subscriptionDenialReason } from "../../../base/access/refusal-cause.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
-import { FULL_BACKLOGS_SINCE, SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { ConsumerSettings } from "../../../state-machine/command.js";
+import { PRESET_NAMES } from "../../../../common/notification-presets.ts";
+import { isGroupName, isUserName } from "../../../base/access/check.ts";
+import { overlap } from "../../../base/access/filters.ts";
+import { denialReason, subscriptionDenialReason } from "../../../base/access/refusal-cause.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.ts";
+import { FULL_BACKLOGS_SINCE, SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { ConsumerSettings } from "../../../state-machine/command.ts";
 import {
   DEFAULT_RETRIES,
   isBridgeDestination,
   permissionsOfUser,
   problemOfFilter,
-} from "../../../state-machine/consumers/consumer-view.js";
-import { hasBrokerScheme } from "../../bridge/address.js";
-import { BRIDGE_ONLY_FIELDS, makeBridge } from "../../bridge/destination.js";
-import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
-import { describeDestination, makeDestination, readDestination, urlOf } from "../../webhook/destination.js";
-import { START_FORMS, startSchema } from "../stream/start-position.js";
-import { bridgeFields } from "./bridge-fields.js";
-import { isEcho, millisecondsOf, retriesOf, retryFields, secondsSchema, upTo } from "./retries.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import { hasBrokerScheme } from "../../bridge/address.ts";
+import { BRIDGE_ONLY_FIELDS, makeBridge } from "../../bridge/destination.ts";
+import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.ts";
+import { describeDestination, makeDestination, readDestination, urlOf } from "../../webhook/destination.ts";
+import { START_FORMS, startSchema } from "../stream/start-position.ts";
+import { bridgeFields } from "./bridge-fields.ts";
+import { isEcho, millisecondsOf, retriesOf, retryFields, secondsSchema, upTo } from "./retries.ts";
 
 export { millisecondsOf, secondsSchema as seconds };
 

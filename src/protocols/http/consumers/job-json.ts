@@ -3,10 +3,10 @@
  * process. The message is either still being retried, or has become a dead letter.
  */
 import * as z from "zod";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { FailedJob } from "../../../services/queues/failed-jobs.js";
-import { publisherFields } from "../../publisher-json.js";
-import { eventId, publisherSchema, timestamp } from "../message/envelope.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { FailedJob } from "../../../services/queues/failed-jobs.ts";
+import { publisherFields } from "../../publisher-json.ts";
+import { eventId, publisherSchema, timestamp } from "../message/envelope.ts";
 
 const PREVIEW_BYTES = 2_000;
 

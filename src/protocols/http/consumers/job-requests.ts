@@ -1,8 +1,8 @@
 /** Handles the requests that list, show, redrive and discard the failed jobs of a consumer or a shared subscription. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
 import {
   type deadPage,
   type FailedJob,
@@ -10,14 +10,14 @@ import {
   findJob,
   isQueued,
   placeOf,
-} from "../../../services/queues/failed-jobs.js";
-import type { JobAction, LetterTarget } from "../../../services/queues/job-queue.js";
-import { assertMaySeePublishers } from "../access/publisher-permission.js";
-import { assertMet } from "../access/requirement.js";
-import { type HttpContext, submitAsAdmin } from "../context.js";
-import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest } from "../request/query.js";
-import { type JobJson, jobJson, jobSchema } from "./job-json.js";
+} from "../../../services/queues/failed-jobs.ts";
+import type { JobAction, LetterTarget } from "../../../services/queues/job-queue.ts";
+import { assertMaySeePublishers } from "../access/publisher-permission.ts";
+import { assertMet } from "../access/requirement.ts";
+import { type HttpContext, submitAsAdmin } from "../context.ts";
+import { envelopeJson, envelopeSchema } from "../message/envelope.ts";
+import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest } from "../request/query.ts";
+import { type JobJson, jobJson, jobSchema } from "./job-json.ts";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 /** The maximum number of failed messages that one page lists. It is low because each can take 20 KB as JSON. */

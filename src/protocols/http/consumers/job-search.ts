@@ -3,14 +3,14 @@
  * redrive cannot deliver.
  */
 import type { FastifyReply } from "fastify";
-import { formatCount } from "../../../../common/format.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { JangadaError } from "../../../base/errors.js";
-import { queueOfConsumer } from "../../../services/consumers/failed-jobs.js";
-import type { FailedJobSearch, RedriveForecast } from "../../../services/queues/failed-jobs.js";
-import type { JobQueue } from "../../../services/queues/job-queue.js";
-import type { HttpContext } from "../context.js";
-import { notFound } from "./consumer-access.js";
+import { formatCount } from "../../../../common/format.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { queueOfConsumer } from "../../../services/consumers/failed-jobs.ts";
+import type { FailedJobSearch, RedriveForecast } from "../../../services/queues/failed-jobs.ts";
+import type { JobQueue } from "../../../services/queues/job-queue.ts";
+import type { HttpContext } from "../context.ts";
+import { notFound } from "./consumer-access.ts";
 
 type Reply = Pick<FastifyReply, "raw">;
 

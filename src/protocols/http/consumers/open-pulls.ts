@@ -3,15 +3,15 @@
  * loses its permission, or when the node stops.
  */
 import type { ServerResponse } from "node:http";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import type { JobDelivery, PullRequest } from "../../../services/consumers/consumers.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { assertMaySeePublishers } from "../access/publisher-permission.js";
-import type { HttpContext } from "../context.js";
-import { jsonBytesOf } from "../response-text.js";
-import { consumedFilters, consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import type { JobDelivery, PullRequest } from "../../../services/consumers/consumers.ts";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.ts";
+import { assertMaySeePublishers } from "../access/publisher-permission.ts";
+import type { HttpContext } from "../context.ts";
+import { jsonBytesOf } from "../response-text.ts";
+import { consumedFilters, consumerOfWorker, isAuthorizedWorker } from "./consumer-access.ts";
 
 interface PullOptions extends Pick<PullRequest, "max" | "waitMs"> {
   /** Whether the response will show the publishers, for which the client needs a permission. */

@@ -3,10 +3,10 @@
  * them.
  */
 import * as z from "zod";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { ConsumerSettings } from "../../../state-machine/command.js";
-import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { ConsumerSettings } from "../../../state-machine/command.ts";
+import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.ts";
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 const ATTEMPTS_MAX = 1_000_000;

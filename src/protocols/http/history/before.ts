@@ -1,11 +1,11 @@
 /** Parses the `before` query parameter, which sets the end of a history or time series range. */
 import * as z from "zod";
-import type { Warn } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { findReplayStart, type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
-import { isLost } from "../consistency.js";
+import type { Warn } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { findReplayStart, type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.ts";
+import { isLost } from "../consistency.ts";
 
 const BEFORE_RULE = `an event id, now, ${SINCE_RULE}`;
 /** Matches an event id but not a date such as 2025-01-31, whose third part has only two digits. */

@@ -1,16 +1,16 @@
 /** Finds and reads the page of history that a request asks for, forwards or backwards. */
 import type { ServerResponse } from "node:http";
-import { limits } from "../../../base/limits/limits.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
-import type { ReadPage } from "../../../store/message-store.js";
-import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
-import type { HttpContext } from "../context.js";
-import { NotSmall } from "../response-budget.js";
-import { type RangeEnd, resolveRangeEnd } from "./before.js";
-import { GUESSED_MIN, guessLast } from "./guess-last.js";
-import { assertClientConnected } from "./history-reads.js";
-import { readWithRetentionRetry } from "./retention-retry.js";
-import type { HistorySource } from "./source.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.ts";
+import type { ReadPage } from "../../../store/message-store.ts";
+import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.ts";
+import type { HttpContext } from "../context.ts";
+import { NotSmall } from "../response-budget.ts";
+import { type RangeEnd, resolveRangeEnd } from "./before.ts";
+import { GUESSED_MIN, guessLast } from "./guess-last.ts";
+import { assertClientConnected } from "./history-reads.ts";
+import { readWithRetentionRetry } from "./retention-retry.ts";
+import type { HistorySource } from "./source.ts";
 
 export interface HistoryPageQuery {
   /**

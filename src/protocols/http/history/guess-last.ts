@@ -5,10 +5,10 @@
  * The estimate is extrapolated from the spacing of the newest few messages, which works because most devices
  * publish at a steady rate.
  */
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { bodyBytes } from "../../../state-machine/message.js";
-import type { ReadPage } from "../../../store/message-store.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { bodyBytes } from "../../../state-machine/message.ts";
+import type { ReadPage } from "../../../store/message-store.ts";
 
 /**
  * When a client asks for a topic's last N messages and N is at least this, the server estimates where they

@@ -4,11 +4,11 @@
  * That limits how much of each event loop turn they take.
  */
 import type { ServerResponse } from "node:http";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import { RequestQueue } from "../request-queue.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { RequestQueue } from "../request-queue.ts";
 
 /**
  * Reads of stored messages are queued while at least this many messages per second are being published, so

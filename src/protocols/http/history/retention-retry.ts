@@ -5,9 +5,9 @@
  * for newer ones, the topic looks empty although it never was. This is most likely on an edge node that lags
  * behind the cluster.
  */
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { RangeEnd } from "./before.js";
-import type { HistorySource } from "./source.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { RangeEnd } from "./before.ts";
+import type { HistorySource } from "./source.ts";
 
 export interface RetryableRead<Result> {
   readonly source: HistorySource;

@@ -3,19 +3,19 @@
  * counts the messages that could not be used, such as expired ones, with warnings for the client.
  */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { FieldPath } from "../../../base/fields/syntax.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { TopicView } from "../../../replica/broker.js";
-import type { CachingContext } from "../../../store/series/cache.js";
-import { readSeries } from "../../../store/series/line.js";
-import type { LineSource } from "../../../store/series/source.js";
-import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
-import { type RangeEnd, resolveRangeEnd } from "./before.js";
-import type { SeriesRequestOptions } from "./series-query.js";
-import { described, type SeriesLine } from "./series-report.js";
-import { lineSourceOf, type SeriesCaller } from "./series-source.js";
-import type { HistorySource } from "./source.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { FieldPath } from "../../../base/fields/syntax.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { TopicView } from "../../../replica/broker.ts";
+import type { CachingContext } from "../../../store/series/cache.ts";
+import { readSeries } from "../../../store/series/line.ts";
+import type { LineSource } from "../../../store/series/source.ts";
+import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.ts";
+import { type RangeEnd, resolveRangeEnd } from "./before.ts";
+import type { SeriesRequestOptions } from "./series-query.ts";
+import { described, type SeriesLine } from "./series-report.ts";
+import { lineSourceOf, type SeriesCaller } from "./series-source.ts";
+import type { HistorySource } from "./source.ts";
 
 export interface SeriesCall extends SeriesCaller {
   readonly asked: SeriesRequestOptions;

@@ -1,7 +1,7 @@
 /** Parses the query parameters of a time series request, other than its topics and fields. */
 import * as z from "zod";
-import { readDuration, type Warn } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
+import { readDuration, type Warn } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
 import {
   CONDITION_RULE,
   FIELD_RULE,
@@ -9,18 +9,18 @@ import {
   type FieldPath,
   parseCondition,
   parseField,
-} from "../../../base/fields/syntax.js";
-import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
-import { type CounterOptions, METERS } from "../../../store/series/counter-rules.js";
-import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.js";
-import { LocalTime } from "../../../store/series/local-time.js";
-import { KINDS, type SeriesKind } from "../../../store/series/points.js";
-import type { ReadingSelection } from "../../../store/series/readings.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { SINCE_RULE } from "../../replay-rules.js";
-import type { ValuesOf } from "../request/query.js";
-import { replayQuery } from "../request/replay.js";
-import { beforeParameter } from "./before.js";
+} from "../../../base/fields/syntax.ts";
+import { ZONE_RULE, zoneNamed } from "../../../config/zone.ts";
+import { type CounterOptions, METERS } from "../../../store/series/counter-rules.ts";
+import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.ts";
+import { LocalTime } from "../../../store/series/local-time.ts";
+import { KINDS, type SeriesKind } from "../../../store/series/points.ts";
+import type { ReadingSelection } from "../../../store/series/readings.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { SINCE_RULE } from "../../replay-rules.ts";
+import type { ValuesOf } from "../request/query.ts";
+import { replayQuery } from "../request/replay.ts";
+import { beforeParameter } from "./before.ts";
 
 const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
 const MAX_INCREASE_RULE = "?maxIncrease= is a number above 0 without a unit, such as 50 or 2.5";

@@ -1,18 +1,18 @@
 /** Builds the response for one time series: its points, what was left out of them, and warnings. */
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { CounterLists } from "../../../store/series/counter.js";
-import type { AggregatedLine } from "../../../store/series/line.js";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import type { CounterLists } from "../../../store/series/counter.ts";
+import type { AggregatedLine } from "../../../store/series/line.ts";
 import {
   counterWarnings,
   hintOf,
   quoteTruncated,
   silenceWarning,
   unreadText,
-} from "../../../store/series/notices.js";
-import type { AggregatedPoint } from "../../../store/series/points.js";
-import { type Cause, ownTimeOf, type ReadingSelection } from "../../../store/series/readings.js";
-import type { SeriesRequestOptions } from "./series-query.js";
+} from "../../../store/series/notices.ts";
+import type { AggregatedPoint } from "../../../store/series/points.ts";
+import { type Cause, ownTimeOf, type ReadingSelection } from "../../../store/series/readings.ts";
+import type { SeriesRequestOptions } from "./series-query.ts";
 
 export interface SeriesLine extends Partial<CounterLists> {
   readonly points: readonly AggregatedPoint[];

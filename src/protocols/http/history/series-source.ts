@@ -1,14 +1,14 @@
 /** Connects a time series query to a topic's stored messages, within the limits on one request's reads. */
 import type { ServerResponse } from "node:http";
-import { limits } from "../../../base/limits/limits.js";
-import { isCacheable } from "../../../base/topic-names/topic-name.js";
-import type { TopicView } from "../../../replica/broker.js";
-import type { SeriesCache } from "../../../store/series/cache.js";
-import type { LineSource } from "../../../store/series/source.js";
-import { findReplayStart, type ReplayWindow } from "../../replay-rules.js";
-import type { HttpContext } from "../context.js";
-import { assertClientConnected, type HistoryReads } from "./history-reads.js";
-import type { HistorySource } from "./source.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isCacheable } from "../../../base/topic-names/topic-name.ts";
+import type { TopicView } from "../../../replica/broker.ts";
+import type { SeriesCache } from "../../../store/series/cache.ts";
+import type { LineSource } from "../../../store/series/source.ts";
+import { findReplayStart, type ReplayWindow } from "../../replay-rules.ts";
+import type { HttpContext } from "../context.ts";
+import { assertClientConnected, type HistoryReads } from "./history-reads.ts";
+import type { HistorySource } from "./source.ts";
 
 export interface SeriesCaller {
   readonly context: HttpContext & { readonly historyReads: HistoryReads; readonly seriesCache: SeriesCache };

@@ -1,6 +1,6 @@
 /** The source of messages for a history page or a time series: either one topic or a set of filters. */
-import type { ReadPage } from "../../../store/message-store.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
+import type { ReadPage } from "../../../store/message-store.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
 
 export interface HistorySource {
   readonly filters: FilterSet;

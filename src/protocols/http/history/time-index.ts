@@ -4,12 +4,12 @@
  * instead of once per request.
  */
 import { LRUCache } from "lru-cache";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { LocalTime } from "../../../store/series/local-time.js";
-import { ownTimeOf } from "../../../store/series/readings.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { LocalTime } from "../../../store/series/local-time.ts";
+import { ownTimeOf } from "../../../store/series/readings.ts";
 
 /** A range of times in milliseconds since 1970. Both ends are inclusive. */
 interface TimeSpan {

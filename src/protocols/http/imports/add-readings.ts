@@ -4,21 +4,21 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Identity } from "../../../base/access/model.js";
-import { type ErrorCode, JangadaError } from "../../../base/errors.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import type { ImportCommand } from "../../../state-machine/command.js";
-import type { CommandResult } from "../../../state-machine/effects.js";
-import type { OutgoingMessage, StoredMessage } from "../../../state-machine/message.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { timeProperties } from "../../../state-machine/message-properties.js";
-import { SET_IMPORT_BUDGET } from "../../../state-machine/retention/import-budget.js";
-import { assertMet } from "../access/requirement.js";
-import { type HttpContext, requestPermissionsOf, submitted } from "../context.js";
-import type { TimeIndex } from "../history/time-index.js";
-import { asBuffer } from "../message/envelope.js";
-import { ImportBatch, type ImportCounts, LIVE_GAP_MS, type TimedPayload } from "./batch.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { type ErrorCode, JangadaError } from "../../../base/errors.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import type { ImportCommand } from "../../../state-machine/command.ts";
+import type { CommandResult } from "../../../state-machine/effects.ts";
+import type { OutgoingMessage, StoredMessage } from "../../../state-machine/message.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { timeProperties } from "../../../state-machine/message-properties.ts";
+import { SET_IMPORT_BUDGET } from "../../../state-machine/retention/import-budget.ts";
+import { assertMet } from "../access/requirement.ts";
+import { type HttpContext, requestPermissionsOf, submitted } from "../context.ts";
+import type { TimeIndex } from "../history/time-index.ts";
+import { asBuffer } from "../message/envelope.ts";
+import { ImportBatch, type ImportCounts, LIVE_GAP_MS, type TimedPayload } from "./batch.ts";
 
 type ImportContext = HttpContext & { readonly timeIndex: TimeIndex };
 

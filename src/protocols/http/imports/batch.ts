@@ -3,10 +3,10 @@
  * identified by its time and its field. This module does no I/O.
  */
 import { isDeepStrictEqual } from "node:util";
-import { WHOLE } from "../../../../common/fields.js";
-import { isNoValue } from "../../../../common/no-value.js";
-import { firstIndex } from "../../../../common/search.js";
-import { invalid } from "../../../base/errors.js";
+import { WHOLE } from "../../../../common/fields.ts";
+import { isNoValue } from "../../../../common/no-value.ts";
+import { firstIndex } from "../../../../common/search.ts";
+import { invalid } from "../../../base/errors.ts";
 
 /** A parsed JSON payload, with its time in milliseconds since 1970. */
 export interface TimedPayload {

@@ -1,22 +1,22 @@
 /** The routes that add, list, read and remove imported readings. See docs/devices/importing.md. */
 import * as z from "zod";
-import { EARLIEST_MS } from "../../../../common/device-time.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { DAY_MS } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { filterMatches, isStoredName, isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { ownTimeOf } from "../../../store/series/readings.js";
-import { identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { asBuffer, timestamp } from "../message/envelope.js";
-import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.js";
-import { entryLimit } from "../request/json-body.js";
-import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { assertWritable, storedNameOf, topicParams } from "../request/topic-path.js";
-import { ResponseText } from "../response-text.js";
-import { JSON_TYPE } from "../routes/history-page.js";
+import { EARLIEST_MS } from "../../../../common/device-time.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { DAY_MS } from "../../../../common/units.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { filterMatches, isStoredName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { ownTimeOf } from "../../../store/series/readings.ts";
+import { identityOf, requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { asBuffer, timestamp } from "../message/envelope.ts";
+import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.ts";
+import { entryLimit } from "../request/json-body.ts";
+import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { assertWritable, storedNameOf, topicParams } from "../request/topic-path.ts";
+import { ResponseText } from "../response-text.ts";
+import { JSON_TYPE } from "../routes/history-page.ts";
 import {
   countSchema,
   JSON_RESPONSE_TYPE,
@@ -26,10 +26,10 @@ import {
   type Route,
   route,
   WRITE_ERRORS,
-} from "../routes/route.js";
-import { topicNamed } from "../routes/topics.js";
-import { addReadings, assertMayImport } from "./add-readings.js";
-import { sampleOf } from "./sample.js";
+} from "../routes/route.ts";
+import { topicNamed } from "../routes/topics.ts";
+import { addReadings, assertMayImport } from "./add-readings.ts";
+import { sampleOf } from "./sample.ts";
 
 const PATH = "/topics/:topic/imported";
 const BODY_BYTES_MAX = 2 * 2 ** 20;

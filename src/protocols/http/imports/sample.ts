@@ -1,6 +1,6 @@
 /** Picks a few messages from all parts of a topic, since each import may have brought other fields. */
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
 
 const READS_MAX = 32;
 const MESSAGES_PER_READ = 3;

@@ -1,9 +1,9 @@
 /** Finds the message that holds a topic's current value. */
-import { SEARCHED_MESSAGES_MAX, takenAtMs, withoutLate } from "../../../../common/reading-order.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { readingTimesOf } from "../../../state-machine/reading-times.js";
-import { FilterSet } from "../../../topics/filter-set.js";
+import { SEARCHED_MESSAGES_MAX, takenAtMs, withoutLate } from "../../../../common/reading-order.ts";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { readingTimesOf } from "../../../state-machine/reading-times.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
 
 /** The approximate number of payload bytes that are searched for a topic's current reading. */
 const SEARCHED_BYTES_MAX = 64 * 1_024;

@@ -4,11 +4,11 @@
  */
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
-import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
-import type { Dates } from "../../../state-machine/stream/calendar.js";
-import { publisherJson } from "../../publisher-json.js";
-import { presenceUserSchema } from "./presence-user.js";
-import { base64Text, propertiesJson } from "./properties.js";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.ts";
+import type { Dates } from "../../../state-machine/stream/calendar.ts";
+import { publisherJson } from "../../publisher-json.ts";
+import { presenceUserSchema } from "./presence-user.ts";
+import { base64Text, propertiesJson } from "./properties.ts";
 
 export const eventId = z
   .string()

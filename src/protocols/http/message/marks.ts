@@ -4,10 +4,10 @@
  * event name is validated again when it is read.
  */
 
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.ts";
+import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.ts";
 
 const EVENT_PROPERTY = "jangada-event";
 const END_PROPERTY = "jangada-end";

@@ -2,7 +2,7 @@
  * Reads and writes newline-delimited JSON (NDJSON). Splitting a body returns views of it, without copying.
  */
 
-import { limits } from "../../../base/limits/limits.js";
+import { limits } from "../../../base/limits/limits.ts";
 
 const CR = 13;
 const LF = 10;

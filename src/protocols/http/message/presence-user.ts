@@ -4,7 +4,7 @@
  * confirms a name that the message already shows, in its topic or as its payload's `user`.
  */
 import * as z from "zod";
-import type { StoredMessage } from "../../../state-machine/message.js";
+import type { StoredMessage } from "../../../state-machine/message.ts";
 
 /** Larger payloads are not parsed. The broker's own announcement is smaller, even if all of it is escaped. */
 const PARSED_BYTES_MAX = 16 * 1_024;

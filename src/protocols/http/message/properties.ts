@@ -5,19 +5,19 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isPrintable } from "../../../base/topic-names/topic-name.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPrintable } from "../../../base/topic-names/topic-name.ts";
+import { NO_PROPERTIES } from "../../../state-machine/command.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
 import {
   buildMessageProperties,
   type MessageProperties,
   readMessageProperties,
-} from "../../../state-machine/message-properties.js";
-import { isTraceName } from "../../trace.js";
-import { isGuardName, ownNameOf } from "../../version-rules.js";
-import { marksIn } from "./marks.js";
+} from "../../../state-machine/message-properties.ts";
+import { isTraceName } from "../../trace.ts";
+import { isGuardName, ownNameOf } from "../../version-rules.ts";
+import { marksIn } from "./marks.ts";
 
 /** The headers that carry MQTT 5 properties, as capitalized in responses. Node lowercases request headers. */
 export const PropertyHeader = {

@@ -3,21 +3,21 @@
  * for a failed condition.
  */
 import * as z from "zod";
-import type { Warn } from "../../../../common/units.js";
-import type { Identity } from "../../../base/access/model.js";
-import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
-import type { NodeBroker } from "../../../replica/broker.js";
+import type { Warn } from "../../../../common/units.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
 import {
   immediateWrite,
   type PublishCommand,
   type TransactionCommand,
   type VersionCondition,
-} from "../../../state-machine/command.js";
-import type { Failed } from "../../../state-machine/effects.js";
-import { asksForAbsence, EMPTY_LOCK, parseVersionCondition } from "../../version-rules.js";
-import type { HttpContext } from "../context.js";
-import { UnmetCondition } from "../problem.js";
-import type { RequestHead } from "../request/request-head.js";
+} from "../../../state-machine/command.ts";
+import type { Failed } from "../../../state-machine/effects.ts";
+import { asksForAbsence, EMPTY_LOCK, parseVersionCondition } from "../../version-rules.ts";
+import type { HttpContext } from "../context.ts";
+import { UnmetCondition } from "../problem.ts";
+import type { RequestHead } from "../request/request-head.ts";
 
 const NONE: readonly VersionCondition[] = [];
 

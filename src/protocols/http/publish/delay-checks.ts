@@ -1,11 +1,11 @@
 /** Checks a delayed publish that arrived over HTTP, alone or in a transaction, before it is submitted. */
-import type { Warn } from "../../../../common/units.js";
-import type { Identity } from "../../../base/access/model.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { DelayCommand } from "../../../state-machine/command.js";
-import { controlledWithKey } from "../../../state-machine/delays/owners.js";
-import { assertWithinLifetime } from "../../delay-lifetime.js";
-import type { HttpContext } from "../context.js";
+import type { Warn } from "../../../../common/units.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { DelayCommand } from "../../../state-machine/command.ts";
+import { controlledWithKey } from "../../../state-machine/delays/owners.ts";
+import { assertWithinLifetime } from "../../delay-lifetime.ts";
+import type { HttpContext } from "../context.ts";
 
 /**
  * Throws `not_authorized` if the message would outlive its sender's credentials. Warns an administrator who

@@ -5,25 +5,25 @@
 
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Identity } from "../../../base/access/model.js";
-import { denialReason } from "../../../base/access/refusal-cause.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { fieldValueAt } from "../../../base/fields/scanner.js";
-import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/fair-quota.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { replyTopicOf } from "../../../services/requests/reply-topic.js";
-import type { Caller, RequestOutcome } from "../../../services/requests/requests.js";
-import type { MatchedField } from "../../../services/requests/topic-reply.js";
-import type { PublishCommand } from "../../../state-machine/command.js";
-import type { OutgoingMessage } from "../../../state-machine/message.js";
-import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
-import { accessError, assertMet } from "../access/requirement.js";
-import { type HttpContext, refuse } from "../context.js";
-import { problemOf, problemOfError } from "../problem.js";
-import { replyHeaders } from "./reply-headers.js";
-import type { RequestTarget } from "./request-target.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { denialReason } from "../../../base/access/refusal-cause.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { fieldValueAt } from "../../../base/fields/scanner.ts";
+import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/fair-quota.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { replyTopicOf } from "../../../services/requests/reply-topic.ts";
+import type { Caller, RequestOutcome } from "../../../services/requests/requests.ts";
+import type { MatchedField } from "../../../services/requests/topic-reply.ts";
+import type { PublishCommand } from "../../../state-machine/command.ts";
+import type { OutgoingMessage } from "../../../state-machine/message.ts";
+import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.ts";
+import { accessError, assertMet } from "../access/requirement.ts";
+import { type HttpContext, refuse } from "../context.ts";
+import { problemOf, problemOfError } from "../problem.ts";
+import { replyHeaders } from "./reply-headers.ts";
+import type { RequestTarget } from "./request-target.ts";
 
 /**
  * The length of the MQTT Correlation Data that the node generates for a request-reply call. Some devices

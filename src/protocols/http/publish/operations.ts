@@ -4,18 +4,18 @@
  */
 
 import * as z from "zod";
-import { traceHeaderSchemas } from "../../trace.js";
-import { eventId, offset, timestamp } from "../message/envelope.js";
-import { PropertyHeader, propertyHeaderSchemas, responsePropertySchemas } from "../message/properties.js";
-import { problemSchema } from "../problem.js";
-import { delayedResponse } from "../request/delay.js";
-import { keyHeader, replayedHeader } from "../request/idempotency-key.js";
-import { flag } from "../request/query.js";
-import { topicParams } from "../request/topic-path.js";
-import { anyBytes, binary, countSchema, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
-import { conditionHeaders } from "./conditions.js";
-import { publishQuery } from "./publish-target.js";
-import { requestQuery } from "./request-target.js";
+import { traceHeaderSchemas } from "../../trace.ts";
+import { eventId, offset, timestamp } from "../message/envelope.ts";
+import { PropertyHeader, propertyHeaderSchemas, responsePropertySchemas } from "../message/properties.ts";
+import { problemSchema } from "../problem.ts";
+import { delayedResponse } from "../request/delay.ts";
+import { keyHeader, replayedHeader } from "../request/idempotency-key.ts";
+import { flag } from "../request/query.ts";
+import { topicParams } from "../request/topic-path.ts";
+import { anyBytes, binary, countSchema, type Operation, positive, WRITE_ERRORS } from "../routes/route.ts";
+import { conditionHeaders } from "./conditions.ts";
+import { publishQuery } from "./publish-target.ts";
+import { requestQuery } from "./request-target.ts";
 
 const published = z.object({ topic: z.string(), id: eventId, offset, timestamp }).meta({ id: "Published" });
 const publishedBatch = z

@@ -1,19 +1,19 @@
 /** Builds the messages and the command of an HTTP publish. */
 
-import type { Identity } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { PublishCommand, VersionCondition } from "../../../state-machine/command.js";
-import type { MessageContent, OutgoingMessage } from "../../../state-machine/message.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { withTrace } from "../../trace.js";
-import type { HttpContext } from "../context.js";
-import { type Marks, marksOf, withMarks } from "../message/marks.js";
-import { isUtf16, splitLines } from "../message/ndjson.js";
-import { digestOf, storedIdempotencyKey } from "../request/idempotency-key.js";
-import type { RequestHead } from "../request/request-head.js";
-import type { PublishTarget } from "./publish-target.js";
-import type { RequestTarget } from "./request-target.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { PublishCommand, VersionCondition } from "../../../state-machine/command.ts";
+import type { MessageContent, OutgoingMessage } from "../../../state-machine/message.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { withTrace } from "../../trace.ts";
+import type { HttpContext } from "../context.ts";
+import { type Marks, marksOf, withMarks } from "../message/marks.ts";
+import { isUtf16, splitLines } from "../message/ndjson.ts";
+import { digestOf, storedIdempotencyKey } from "../request/idempotency-key.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import type { PublishTarget } from "./publish-target.ts";
+import type { RequestTarget } from "./request-target.ts";
 
 /** The validated URL and headers of a publish. */
 export interface Head {

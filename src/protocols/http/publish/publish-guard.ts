@@ -4,13 +4,13 @@
  * order.
  */
 import type { Socket } from "node:net";
-import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { hasRates, type UserAccount } from "../../../services/security/usage.js";
-import { assertMet, isAccessError } from "../access/requirement.js";
-import type { HttpContext } from "../context.js";
-import type { RequestHead } from "../request/request-head.js";
-import type { PublishTarget } from "./publish-target.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { hasRates, type UserAccount } from "../../../services/security/usage.ts";
+import { assertMet, isAccessError } from "../access/requirement.ts";
+import type { HttpContext } from "../context.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import type { PublishTarget } from "./publish-target.ts";
 
 export interface IncomingPublish {
   readonly request: RequestHead;

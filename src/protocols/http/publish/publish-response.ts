@@ -1,11 +1,11 @@
 /** Writes the JSON response to a committed publish. The common cases are built by hand, for speed. */
-import type { Identity } from "../../../base/access/model.js";
-import { nextRunMs } from "../../../services/schedules/next-run.js";
-import { hasRates } from "../../../services/security/usage.js";
-import type { Delayed, Published } from "../../../state-machine/effects.js";
-import type { HttpContext } from "../context.js";
-import { scheduleJson } from "../request/delay.js";
-import type { PublishTarget } from "./publish-target.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { nextRunMs } from "../../../services/schedules/next-run.ts";
+import { hasRates } from "../../../services/security/usage.ts";
+import type { Delayed, Published } from "../../../state-machine/effects.ts";
+import type { HttpContext } from "../context.ts";
+import { scheduleJson } from "../request/delay.ts";
+import type { PublishTarget } from "./publish-target.ts";
 
 /** Returns the date of a delayed publish's next run. A replayed result keeps its time if the publish has moved on. */
 function dueDateOf({ broker }: HttpContext, { user }: Identity, { topic, key, dueMs }: Delayed): number {

@@ -1,14 +1,14 @@
 /** Parses the URL of a publish request into its topic and options. */
 
 import * as z from "zod";
-import { readDuration } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { checkedEventName, type Marks } from "../message/marks.js";
-import { type Delay, delayOf, delayQuery } from "../request/delay.js";
-import { flag, flagAlias, Query } from "../request/query.js";
-import { topicNameOf } from "../request/topic-path.js";
+import { readDuration } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { checkedEventName, type Marks } from "../message/marks.ts";
+import { type Delay, delayOf, delayQuery } from "../request/delay.ts";
+import { flag, flagAlias, Query } from "../request/query.ts";
+import { topicNameOf } from "../request/topic-path.ts";
 
 /** The longest time to live that MQTT 5 can express (Message Expiry Interval, 3.3.2.3.3). */
 export const EXPIRES_SECONDS_MAX = 4_294_967_295;

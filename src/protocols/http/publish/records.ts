@@ -4,15 +4,15 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isPrintable } from "../../../base/topic-names/topic-name.js";
-import type { MessageContent } from "../../../state-machine/message.js";
-import { buildMessageProperties } from "../../../state-machine/message-properties.js";
-import { isGuardName } from "../../version-rules.js";
-import { checkedEventName, type Marks, withMarks } from "../message/marks.js";
-import { fromBase64 } from "../message/properties.js";
-import { assertParsable } from "../request/json-body.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPrintable } from "../../../base/topic-names/topic-name.ts";
+import type { MessageContent } from "../../../state-machine/message.ts";
+import { buildMessageProperties } from "../../../state-machine/message-properties.ts";
+import { isGuardName } from "../../version-rules.ts";
+import { checkedEventName, type Marks, withMarks } from "../message/marks.ts";
+import { fromBase64 } from "../message/properties.ts";
+import { assertParsable } from "../request/json-body.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 

@@ -3,10 +3,10 @@
  * are untrusted.
  */
 import type { OutgoingHttpHeaders } from "node:http";
-import { REPLY_PREFIX } from "../../../base/topic-names/topic-name.js";
-import type { Reply } from "../../../state-machine/effects.js";
-import { payloadHeaders } from "../message/bare-payload.js";
-import { PropertyHeader, propertyHeaders } from "../message/properties.js";
+import { REPLY_PREFIX } from "../../../base/topic-names/topic-name.ts";
+import type { Reply } from "../../../state-machine/effects.ts";
+import { payloadHeaders } from "../message/bare-payload.ts";
+import { PropertyHeader, propertyHeaders } from "../message/properties.ts";
 
 /**
  * Returns the HTTP headers for a reply. `replyTopic` is the topic on which the reply arrived, if the request

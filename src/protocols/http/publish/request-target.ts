@@ -4,16 +4,16 @@
  */
 
 import * as z from "zod";
-import { readDuration } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.js";
-import { limits } from "../../../base/limits/limits.js";
-import { filterMatches, isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import { switchOf } from "../../../config/kinds.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { Query } from "../request/query.js";
-import { assertWritable } from "../request/topic-path.js";
-import { publishQuery } from "./publish-target.js";
+import { readDuration } from "../../../../common/units.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { filterMatches, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { switchOf } from "../../../config/kinds.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { Query } from "../request/query.ts";
+import { assertWritable } from "../request/topic-path.ts";
+import { publishQuery } from "./publish-target.ts";
 
 const TIMEOUT_SECONDS_DEFAULT = 10;
 const TIMEOUT_SECONDS_MAX = limits.requestTimeoutMsMax / 1_000;

@@ -2,20 +2,20 @@
  * Serves `POST /topics/:topic/records?separate=true`. Each line becomes the command that a single publish
  * would, with the same idempotency digest, so either form can retry the other.
  */
-import type { Identity } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { PublishCommand } from "../../../state-machine/command.js";
-import type { CommandResult } from "../../../state-machine/effects.js";
-import type { HttpContext } from "../context.js";
-import { problemOf, STATUS_BY_CODE } from "../problem.js";
-import { Query } from "../request/query.js";
-import type { RequestHead } from "../request/request-head.js";
-import { type Head, linesOf, messageOf, publishCommandOf, sizeLimitText } from "./publish-command.js";
-import { assertRate, chargeRate, type IncomingPublish, type PublishGuard } from "./publish-guard.js";
-import { rateLimitOf, responseText } from "./publish-response.js";
-import { type PublishTarget, publishQuery, publishTargetOf } from "./publish-target.js";
-import { assertNoGuard, contentOfFields, type Fields, fieldsIn, marksOf, textOf } from "./records.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { PublishCommand } from "../../../state-machine/command.ts";
+import type { CommandResult } from "../../../state-machine/effects.ts";
+import type { HttpContext } from "../context.ts";
+import { problemOf, STATUS_BY_CODE } from "../problem.ts";
+import { Query } from "../request/query.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import { type Head, linesOf, messageOf, publishCommandOf, sizeLimitText } from "./publish-command.ts";
+import { assertRate, chargeRate, type IncomingPublish, type PublishGuard } from "./publish-guard.ts";
+import { rateLimitOf, responseText } from "./publish-response.ts";
+import { type PublishTarget, publishQuery, publishTargetOf } from "./publish-target.ts";
+import { assertNoGuard, contentOfFields, type Fields, fieldsIn, marksOf, textOf } from "./records.ts";
 
 /** The maximum number of lines. It is lower than in an atomic batch, because each is a command of its own. */
 const LINES_MAX = 1_000;

@@ -4,16 +4,16 @@
  */
 import { randomBytes } from "node:crypto";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { versionIn } from "../../version-rules.js";
-import { assertMet } from "../access/requirement.js";
-import { type HttpContext, submitted } from "../context.js";
-import { route, WRITE_ERRORS } from "../routes/route.js";
-import { conditionalWrite } from "./conditions.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { versionIn } from "../../version-rules.ts";
+import { assertMet } from "../access/requirement.ts";
+import { type HttpContext, submitted } from "../context.ts";
+import { route, WRITE_ERRORS } from "../routes/route.ts";
+import { conditionalWrite } from "./conditions.ts";
 
 const KEY_BYTES = 32;
 

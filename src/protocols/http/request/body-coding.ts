@@ -1,8 +1,8 @@
 /** Decompresses request bodies (RFC 9110, 8.4). The output is bounded, so that a decompression bomb takes little memory. */
 import type { IncomingHttpHeaders } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
-import { systemCode } from "../../../../common/errors.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
+import { systemCode } from "../../../../common/errors.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
 
 /**
  * The compression formats that the server accepts for request bodies. Responses advertise them in

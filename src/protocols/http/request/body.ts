@@ -4,11 +4,11 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { FairQueue } from "../../../../common/fair-queue.js";
-import { JangadaError } from "../../../base/errors.js";
-import { SMALL_TRANSFER_BYTES } from "../../transfer-queue.js";
-import { codingOf } from "./body-coding.js";
-import { type BodyRefused, type BodyTaken, Upload, type UploadParts } from "./upload.js";
+import { FairQueue } from "../../../../common/fair-queue.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { SMALL_TRANSFER_BYTES } from "../../transfer-queue.ts";
+import { codingOf } from "./body-coding.ts";
+import { type BodyRefused, type BodyTaken, Upload, type UploadParts } from "./upload.ts";
 
 /** The number of bodies that are decompressed at once. More would delay the log, which uses the same thread pool. */
 const DECOMPRESSIONS_MAX = 4;

@@ -3,11 +3,11 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
-import { formatDurationMs, type Warn } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import { ZONE_RULE } from "../../../config/zone.js";
-import { CRON_RULE } from "../../../services/schedules/cron.js";
-import type { DelayCommand, PublishCommand, Schedule } from "../../../state-machine/command.js";
+import { formatDurationMs, type Warn } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import { ZONE_RULE } from "../../../config/zone.ts";
+import { CRON_RULE } from "../../../services/schedules/cron.ts";
+import type { DelayCommand, PublishCommand, Schedule } from "../../../state-machine/command.ts";
 import {
   DELAY_RULE,
   type DelayTiming,
@@ -17,9 +17,9 @@ import {
   KEY_RULE,
   scheduleOf,
   timingAt,
-} from "../../delay-rules.js";
-import { TIME_RULE, timeOf } from "../../replay-rules.js";
-import type { Query } from "./query.js";
+} from "../../delay-rules.ts";
+import { TIME_RULE, timeOf } from "../../replay-rules.ts";
+import type { Query } from "./query.ts";
 
 /**
  * When a delayed message is to be published: after `delayMs`, or at the time `atMs`. At most one of the two

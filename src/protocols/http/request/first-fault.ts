@@ -3,7 +3,7 @@
  * but an error response reports only the first.
  */
 import * as z from "zod";
-import { isSmallJson } from "../../../../common/json-size.js";
+import { isSmallJson } from "../../../../common/json-size.ts";
 
 /** An item of up to this length has too few values to need shortening itself. */
 const SMALL_ITEM_LENGTH = 1_024;

@@ -4,10 +4,10 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { RequestHead } from "./request-head.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { RequestHead } from "./request-head.ts";
 
 export const keyHeader = {
   "Idempotency-Key": z

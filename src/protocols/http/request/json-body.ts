@@ -2,12 +2,12 @@
 import { isAscii } from "node:buffer";
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
-import { asError } from "../../../../common/errors.js";
-import { endOfString } from "../../../../common/json-text.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
-import { strictDecoder } from "../../../config/encoding.js";
-import { upToFirstFault } from "./first-fault.js";
+import { asError } from "../../../../common/errors.ts";
+import { endOfString } from "../../../../common/json-text.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.ts";
+import { strictDecoder } from "../../../config/encoding.ts";
+import { upToFirstFault } from "./first-fault.ts";
 
 /**
  * The maximum nesting depth of a JSON request body. The deepest valid body, an import of the access rules,

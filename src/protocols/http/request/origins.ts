@@ -1,14 +1,14 @@
 /** Protects the node from untrusted web pages, with allowlists for the `Origin` and `Host` headers. */
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { isIP } from "node:net";
-import { limits } from "../../../base/limits/limits.js";
-import { type CertificatePair, isCertified } from "../../../services/security/certificate-files.js";
-import type { ServedCertificate } from "../../../services/security/served-certificate.js";
-import { OMITTED_HEADER, PropertyHeader } from "../message/properties.js";
-import type { RequestHead } from "./request-head.js";
-import { isTicketAddress, publicOrigin } from "./ticket-address.js";
-import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
-import { WARNING_HEADER } from "./warnings.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { type CertificatePair, isCertified } from "../../../services/security/certificate-files.ts";
+import type { ServedCertificate } from "../../../services/security/served-certificate.ts";
+import { OMITTED_HEADER, PropertyHeader } from "../message/properties.ts";
+import type { RequestHead } from "./request-head.ts";
+import { isTicketAddress, publicOrigin } from "./ticket-address.ts";
+import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.ts";
+import { WARNING_HEADER } from "./warnings.ts";
 
 /** The response headers that cross-origin scripts may read (`Access-Control-Expose-Headers`). */
 const EXPOSED = [

@@ -5,9 +5,9 @@
  */
 
 import * as z from "zod";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { switchOf } from "../../../config/kinds.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { switchOf } from "../../../config/kinds.ts";
 
 const missing = (name: string): string => `?${name}= is missing`;
 const repeated = (name: string): string => `?${name}= is given more than once`;

@@ -3,10 +3,10 @@
  * messages.
  */
 import * as z from "zod";
-import type { Warn } from "../../../../common/units.js";
-import { limits } from "../../../base/limits/limits.js";
-import { type ReplayWindow, SINCE_RULE, sinceOf } from "../../replay-rules.js";
-import type { Query } from "./query.js";
+import type { Warn } from "../../../../common/units.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { type ReplayWindow, SINCE_RULE, sinceOf } from "../../replay-rules.ts";
+import type { Query } from "./query.ts";
 
 /** The OpenAPI schemas of the `last` and `since` parameters, which `parseReplayQuery` parses. */
 export const replayQuery = {

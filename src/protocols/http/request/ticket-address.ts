@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from "node:http";
 import { isIPv6 } from "node:net";
-import { JangadaError } from "../../../base/errors.js";
-import { TICKET_PREFIX } from "../../../services/security/tickets.js";
-import type { RequestHead } from "./request-head.js";
-import { pathOf, publicPath } from "./topic-path.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { TICKET_PREFIX } from "../../../services/security/tickets.ts";
+import type { RequestHead } from "./request-head.ts";
+import { pathOf, publicPath } from "./topic-path.ts";
 
 const PATH = "/stream";
 const HAS_TICKET = /[?&]ticket(?:[=&]|$)/;

@@ -5,15 +5,15 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
+import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.ts";
 import {
   isDeadTopic,
   isReplyTopic,
   isStoredName,
   isTopicFilter,
   isTopicName,
-} from "../../../base/topic-names/topic-name.js";
-import { type ParameterSchemas, Query, type ValuesOf } from "./query.js";
+} from "../../../base/topic-names/topic-name.ts";
+import { type ParameterSchemas, Query, type ValuesOf } from "./query.ts";
 
 const TOPICS_PREFIX = "/topics/";
 /** The URL path segments that may follow the topic name, such as `messages` in `/topics/a/messages`. */

@@ -5,13 +5,13 @@
  */
 
 import { unescape as unescaped } from "node:querystring";
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import { switchOf } from "../../../config/kinds.js";
-import { nearestWord } from "../../../config/nearest.js";
-import { isLenientFlag, type ParameterSchemas } from "./query.js";
-import type { RequestHead } from "./request-head.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import { switchOf } from "../../../config/kinds.ts";
+import { nearestWord } from "../../../config/nearest.ts";
+import { isLenientFlag, type ParameterSchemas } from "./query.ts";
+import type { RequestHead } from "./request-head.ts";
 
 export const UNKNOWN_PARAMETERS_HEADER = "Jangada-Unknown-Parameters";
 

@@ -3,18 +3,18 @@
  * reserved (transfer-queue.ts). What it holds beyond that counts like the buffer of a connection (buffer-budget.ts).
  */
 import type { IncomingMessage } from "node:http";
-import type { FairQueue } from "../../../../common/fair-queue.js";
-import { JangadaError } from "../../../base/errors.js";
-import { mayAllocateWhole } from "../../../base/limits/announced-length.js";
-import type { Meters } from "../../../services/overview/statistics/meters.js";
-import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.js";
+import type { FairQueue } from "../../../../common/fair-queue.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { mayAllocateWhole } from "../../../base/limits/announced-length.ts";
+import type { Meters } from "../../../services/overview/statistics/meters.ts";
+import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.ts";
 import {
   SMALL_TRANSFER_BYTES,
   Transfer,
   type TransferOwner,
   type TransferQueue,
-} from "../../transfer-queue.js";
-import { type Coding, decompress } from "./body-coding.js";
+} from "../../transfer-queue.ts";
+import { type Coding, decompress } from "./body-coding.ts";
 
 /** Receives a complete request body. It may be a part of a larger chunk, so copy a small one to keep it. */
 export type BodyTaken = (body: Buffer) => void;

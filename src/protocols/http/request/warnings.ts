@@ -3,11 +3,11 @@
  * log.
  */
 import type { ServerResponse } from "node:http";
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Warn } from "../../../../common/units.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { WholeResponse } from "./request-head.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import type { Warn } from "../../../../common/units.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { WholeResponse } from "./request-head.ts";
 
 export const WARNING_HEADER = "Jangada-Warning";
 

@@ -1,11 +1,11 @@
 /** Makes the writes of a busy HTTP connection wait for their turns, in their order. */
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { Sender, type Writes } from "../../../replica/scheduling/write-scheduler.js";
-import type { Meters } from "../../../services/overview/statistics/meters.js";
-import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.js";
-import type { RequestHead } from "./request-head.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import { Sender, type Writes } from "../../../replica/scheduling/write-scheduler.ts";
+import type { Meters } from "../../../services/overview/statistics/meters.ts";
+import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.ts";
+import type { RequestHead } from "./request-head.ts";
 
 export interface Write {
   /** Its cost, from `workOf`. */

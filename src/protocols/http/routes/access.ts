@@ -1,29 +1,29 @@
 /** The routes that export, apply and import all access rules at once, and the list of the /access routes. */
 
 import * as z from "zod";
-import { removesAny } from "../../../../common/removals.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { AccessChange } from "../../../base/access/model.js";
-import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
-import { givenMemory } from "../../../base/runtime/given-memory.js";
-import { removedWithUsers } from "../../../services/retention/removals.js";
-import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.js";
-import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
-import { assertApplicable, describeAccessChange } from "../access/changes.js";
-import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
-import { documentOf, documentSchema } from "../administration/document.js";
-import { planOf } from "../administration/document-changes.js";
-import { checkCollisions } from "../administration/issuer-changes.js";
-import { assertNoLockout, forceFlag, lockoutBy } from "../administration/lockout.js";
-import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
-import { endSessionsOfRemoved } from "../administration/user-removal.js";
-import { entryLimit } from "../request/json-body.js";
-import { flag } from "../request/query.js";
-import { grantRoutes } from "./grants.js";
-import { issuerRoutes } from "./issuers.js";
-import { removalsSchema } from "./removals.js";
-import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
-import { limitRoutes } from "./user-limits.js";
+import { removesAny } from "../../../../common/removals.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { AccessChange } from "../../../base/access/model.ts";
+import { documentEntriesMax, limits } from "../../../base/limits/limits.ts";
+import { givenMemory } from "../../../base/runtime/given-memory.ts";
+import { removedWithUsers } from "../../../services/retention/removals.ts";
+import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.ts";
+import { importOfMosquitto } from "../../../services/security/mosquitto-files.ts";
+import { assertApplicable, describeAccessChange } from "../access/changes.ts";
+import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
+import { documentOf, documentSchema } from "../administration/document.ts";
+import { planOf } from "../administration/document-changes.ts";
+import { checkCollisions } from "../administration/issuer-changes.ts";
+import { assertNoLockout, forceFlag, lockoutBy } from "../administration/lockout.ts";
+import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.ts";
+import { endSessionsOfRemoved } from "../administration/user-removal.ts";
+import { entryLimit } from "../request/json-body.ts";
+import { flag } from "../request/query.ts";
+import { grantRoutes } from "./grants.ts";
+import { issuerRoutes } from "./issuers.ts";
+import { removalsSchema } from "./removals.ts";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
+import { limitRoutes } from "./user-limits.ts";
 
 const differenceSchema = z
   .object({

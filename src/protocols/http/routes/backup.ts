@@ -8,12 +8,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
 import * as z from "zod";
-import { asError } from "../../../../common/errors.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { BACKUP_CAUSE_LENGTH_MAX } from "../../../services/backup/backup-file.js";
-import { type HttpContext, isExposed, isFromOwnPage, isFromPage } from "../context.js";
-import { binary, countSchema, type Route, route } from "./route.js";
+import { asError } from "../../../../common/errors.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { BACKUP_CAUSE_LENGTH_MAX } from "../../../services/backup/backup-file.ts";
+import { type HttpContext, isExposed, isFromOwnPage, isFromPage } from "../context.ts";
+import { binary, countSchema, type Route, route } from "./route.ts";
 
 const TYPE = "application/octet-stream";
 const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Buffering": "no" };

@@ -5,17 +5,17 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
-import { controlledBy } from "../../../state-machine/delays/owners.js";
-import { accessError, assertMet } from "../access/requirement.js";
-import { type HttpContext, identityOf, submitted } from "../context.js";
-import { flag, Query } from "../request/query.js";
-import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { ANONYMOUS, type Identity } from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { DelayedView } from "../../../state-machine/delays/delay-view.ts";
+import { controlledBy } from "../../../state-machine/delays/owners.ts";
+import { accessError, assertMet } from "../access/requirement.ts";
+import { type HttpContext, identityOf, submitted } from "../context.ts";
+import { flag, Query } from "../request/query.ts";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const CANCELLED_PER_STEP = 1_000;
 

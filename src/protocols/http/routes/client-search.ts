@@ -1,12 +1,12 @@
 /** Routes that search for clients across the whole cluster, and report on a single client. */
 import * as z from "zod";
-import { clientList, clientReport, ORDERS, STATES } from "../../../services/overview/clients/shapes.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import { mayName } from "../access/readable-topics.js";
-import { requestPermissionsOf } from "../context.js";
-import { pageQuery } from "../request/query.js";
-import { clientParams } from "./clients.js";
-import { type Route, route } from "./route.js";
+import { clientList, clientReport, ORDERS, STATES } from "../../../services/overview/clients/shapes.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import { mayName } from "../access/readable-topics.ts";
+import { requestPermissionsOf } from "../context.ts";
+import { pageQuery } from "../request/query.ts";
+import { clientParams } from "./clients.ts";
+import { type Route, route } from "./route.ts";
 
 const SEARCH_LENGTH_MAX = 512;
 

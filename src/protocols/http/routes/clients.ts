@@ -1,12 +1,12 @@
 /** The /clients routes, which list this node's connections of all protocols and disconnect clients. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import type { NodeClients } from "../../../services/overview/clients/node-clients.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import { mayName } from "../access/readable-topics.js";
-import { requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { timestamp } from "../message/envelope.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { NodeClients } from "../../../services/overview/clients/node-clients.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import { mayName } from "../access/readable-topics.ts";
+import { requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { timestamp } from "../message/envelope.ts";
 import {
   keyOfCursor,
   type ListPage,
@@ -14,9 +14,9 @@ import {
   type PageRequest,
   pageOf,
   pageQuery,
-} from "../request/query.js";
-import { lagFields, rate, sortBy } from "./ranking.js";
-import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+} from "../request/query.ts";
+import { lagFields, rate, sortBy } from "./ranking.ts";
+import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.ts";
 
 export const clientParams = {
   id: z

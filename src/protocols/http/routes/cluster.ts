@@ -4,12 +4,12 @@
  */
 
 import * as z from "zod";
-import { splitPeer } from "../../../config/peer-address.js";
-import { retentionSettingsShape } from "../../../replica/cluster-control.js";
-import { toleranceSchema } from "../../../services/overview/members/tolerance.js";
-import { consistency } from "../consistency.js";
-import { timestamp } from "../message/envelope.js";
-import { countSchema, type Route, route, UNLIMITED } from "./route.js";
+import { splitPeer } from "../../../config/peer-address.ts";
+import { retentionSettingsShape } from "../../../replica/cluster-control.ts";
+import { toleranceSchema } from "../../../services/overview/members/tolerance.ts";
+import { consistency } from "../consistency.ts";
+import { timestamp } from "../message/envelope.ts";
+import { countSchema, type Route, route, UNLIMITED } from "./route.ts";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
 /**

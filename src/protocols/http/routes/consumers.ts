@@ -4,17 +4,17 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { forecastRedrive } from "../../../services/queues/failed-jobs.js";
-import type { PutConsumerCommand } from "../../../state-machine/command.js";
-import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
-import { rotateSecret } from "../../webhook/destination.js";
-import { sendTestMessage } from "../../webhook/test-message.js";
-import { assertMet } from "../access/requirement.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
-import { type ConsumerJson, consumerJson, consumerSchema, countWaiting } from "../consumers/consumer-json.js";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { forecastRedrive } from "../../../services/queues/failed-jobs.ts";
+import type { PutConsumerCommand } from "../../../state-machine/command.ts";
+import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.ts";
+import { rotateSecret } from "../../webhook/destination.ts";
+import { sendTestMessage } from "../../webhook/test-message.ts";
+import { assertMet } from "../access/requirement.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.ts";
+import { type ConsumerJson, consumerJson, consumerSchema, countWaiting } from "../consumers/consumer-json.ts";
 import {
   addressesOf,
   assertSettingsSupported,
@@ -31,12 +31,12 @@ import {
   testDestination,
   testSchema,
   withWorkerList,
-} from "../consumers/consumer-settings.js";
-import { redriveFailure, searchOf } from "../consumers/job-search.js";
-import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { startPositionOf } from "../stream/start-position.js";
-import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../consumers/consumer-settings.ts";
+import { redriveFailure, searchOf } from "../consumers/job-search.ts";
+import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.ts";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { startPositionOf } from "../stream/start-position.ts";
+import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 const GRACE_SECONDS = 86_400;

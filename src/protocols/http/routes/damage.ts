@@ -1,8 +1,8 @@
 /** The /damage routes, which report and handle damaged files on the member that serves the request. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import { damagedFile, damageReport } from "../../../services/overview/health/damage.js";
-import { countSchema, type Route, route } from "./route.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { damagedFile, damageReport } from "../../../services/overview/health/damage.ts";
+import { countSchema, type Route, route } from "./route.ts";
 
 const NAME_LENGTH_MAX = 256;
 

@@ -1,20 +1,20 @@
 /** The /delayed routes, which list and cancel pending delayed messages. */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
-import type { Identity } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { nextRunMs } from "../../../services/schedules/next-run.js";
-import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
-import { controlledBy, controlsAll } from "../../../state-machine/delays/owners.js";
-import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
-import { assertMet } from "../access/requirement.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { submitted } from "../context.js";
-import { delayKey, due, scheduleFields, scheduleJson } from "../request/delay.js";
-import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { nextRunMs } from "../../../services/schedules/next-run.ts";
+import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.ts";
+import { controlledBy, controlsAll } from "../../../state-machine/delays/owners.ts";
+import { isDelayKey, KEY_RULE } from "../../delay-rules.ts";
+import { assertMet } from "../access/requirement.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { submitted } from "../context.ts";
+import { delayKey, due, scheduleFields, scheduleJson } from "../request/delay.ts";
+import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
 import {
   cancelOfUser,
   clearDelayedRoute,
@@ -22,7 +22,7 @@ import {
   selectionOf,
   selectionQuery,
   userNamed,
-} from "./clear-delayed.js";
+} from "./clear-delayed.ts";
 import {
   countSchema,
   NO_CONTENT,
@@ -31,7 +31,7 @@ import {
   type RouteContext,
   route,
   WRITE_ERRORS,
-} from "./route.js";
+} from "./route.ts";
 
 type DueOrderKey = Pick<DelayedView, "dueMs" | "number">;
 /**

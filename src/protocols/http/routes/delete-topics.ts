@@ -5,15 +5,15 @@
 
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { removedWithPrefix, topicsWith } from "../../../services/retention/removals.js";
-import type { Command } from "../../../state-machine/command.js";
-import { assertMet } from "../access/requirement.js";
-import { type HttpContext, submitted } from "../context.js";
-import { flag } from "../request/query.js";
-import { removalsShape } from "./removals.js";
-import { type Route, route, WRITE_ERRORS } from "./route.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { removedWithPrefix, topicsWith } from "../../../services/retention/removals.ts";
+import type { Command } from "../../../state-machine/command.ts";
+import { assertMet } from "../access/requirement.ts";
+import { type HttpContext, submitted } from "../context.ts";
+import { flag } from "../request/query.ts";
+import { removalsShape } from "./removals.ts";
+import { type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const DELETED_PER_STEP = 500;
 /**

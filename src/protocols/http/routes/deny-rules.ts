@@ -1,12 +1,12 @@
 /** The /access/deny routes, which list, add and remove deny rules. */
 import * as z from "zod";
-import type { AccessChange } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
-import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../administration/document.js";
-import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
-import { listOfRules, permissionList } from "./grants.js";
-import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import type { AccessChange } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
+import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../administration/document.ts";
+import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.ts";
+import { listOfRules, permissionList } from "./grants.ts";
+import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const ruleList = z.array(denyRow);
 

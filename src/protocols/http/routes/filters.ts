@@ -4,19 +4,19 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { limits } from "../../../base/limits/limits.js";
-import { isStoredName } from "../../../base/topic-names/topic-name.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { assertMaySeePublishers, deliveredFilters, publisherQuery } from "../access/publisher-permission.js";
-import { readableFilters } from "../access/stream-permissions.js";
-import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
-import { type HttpContext, identityOf } from "../context.js";
-import { findPage } from "../history/find-page.js";
-import type { HistorySource } from "../history/source.js";
-import { envelopeSchema } from "../message/envelope.js";
-import { presenceUserQuery } from "../message/presence-user.js";
-import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
-import { filtersOf } from "../stream/stream-plan.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isStoredName } from "../../../base/topic-names/topic-name.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { assertMaySeePublishers, deliveredFilters, publisherQuery } from "../access/publisher-permission.ts";
+import { readableFilters } from "../access/stream-permissions.ts";
+import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.ts";
+import { type HttpContext, identityOf } from "../context.ts";
+import { findPage } from "../history/find-page.ts";
+import type { HistorySource } from "../history/source.ts";
+import { envelopeSchema } from "../message/envelope.ts";
+import { presenceUserQuery } from "../message/presence-user.ts";
+import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.ts";
+import { filtersOf } from "../stream/stream-plan.ts";
 import {
   acceptedType,
   historyQuery,
@@ -26,8 +26,8 @@ import {
   pageText,
   parseHistoryRequest,
   respondWithPage,
-} from "./history-page.js";
-import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
+} from "./history-page.ts";
+import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.ts";
 
 export const topicsParameter = z
   .array(z.string())

@@ -1,8 +1,8 @@
 /** The /access/grants routes, and the route that explains a decision. */
 import * as z from "zod";
-import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
+import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
 import {
   denyRow,
   grantFilter,
@@ -10,11 +10,11 @@ import {
   grantRow,
   grantRows,
   subject,
-} from "../administration/document.js";
-import { explain, type KnownClient } from "../administration/explain.js";
-import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
-import { EventStream } from "../stream/stream.js";
-import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+} from "../administration/document.ts";
+import { explain, type KnownClient } from "../administration/explain.ts";
+import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.ts";
+import { EventStream } from "../stream/stream.ts";
+import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.ts";
 
 const RULES_NAMED_MAX = 20;
 

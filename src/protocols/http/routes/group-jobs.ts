@@ -3,20 +3,20 @@
  * discard them. They mirror those of a consumer in jobs.ts.
  */
 import * as z from "zod";
-import { limits } from "../../../base/limits/limits.js";
+import { limits } from "../../../base/limits/limits.ts";
 import {
   deadPage,
   type FailedJobSearch,
   failingPage,
   forecastRedrive,
-} from "../../../services/queues/failed-jobs.js";
-import type { JobAction } from "../../../services/queues/job-queue.js";
-import { queueOfGroup } from "../../../services/shares/failed-jobs.js";
-import { publisherQuery } from "../access/publisher-permission.js";
-import { maySeeGroup } from "../access/readable-topics.js";
-import { accessError } from "../access/requirement.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { mayMonitor } from "../consumers/consumer-access.js";
+} from "../../../services/queues/failed-jobs.ts";
+import type { JobAction } from "../../../services/queues/job-queue.ts";
+import { queueOfGroup } from "../../../services/shares/failed-jobs.ts";
+import { publisherQuery } from "../access/publisher-permission.ts";
+import { maySeeGroup } from "../access/readable-topics.ts";
+import { accessError } from "../access/requirement.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { mayMonitor } from "../consumers/consumer-access.ts";
 import {
   assertMayListLetters,
   discardAll,
@@ -25,10 +25,10 @@ import {
   listJobs,
   showJob,
   steerJob,
-} from "../consumers/job-requests.js";
-import { redriveFailure, searchIn } from "../consumers/job-search.js";
-import { type HttpContext, identityOf, submitAsAdmin } from "../context.js";
-import { pageQuery } from "../request/query.js";
+} from "../consumers/job-requests.ts";
+import { redriveFailure, searchIn } from "../consumers/job-search.ts";
+import { type HttpContext, identityOf, submitAsAdmin } from "../context.ts";
+import { pageQuery } from "../request/query.ts";
 import {
   assertGroupsSupported,
   existingGroup,
@@ -36,8 +36,8 @@ import {
   groupNotFound,
   groupQuery,
   parseGroup,
-} from "../shares/group-access.js";
-import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../shares/group-access.ts";
+import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type GroupCall = Pick<Call, "request" | "reply"> & { readonly query: { readonly group: string } };
 

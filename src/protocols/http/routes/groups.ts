@@ -3,17 +3,17 @@
  * are in group-jobs.ts.
  */
 import * as z from "zod";
-import { isGroupName, isUserName } from "../../../base/access/check.js";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { describeGroup, settingsOf } from "../../../services/overview/clients/shares.js";
-import { nameOfGroup } from "../../../services/shares/group-status.js";
-import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
-import { maySeeGroup } from "../access/readable-topics.js";
-import { accessError } from "../access/requirement.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
+import { isGroupName, isUserName } from "../../../base/access/check.ts";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { describeGroup, settingsOf } from "../../../services/overview/clients/shares.ts";
+import { nameOfGroup } from "../../../services/shares/group-status.ts";
+import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
+import { maySeeGroup } from "../access/readable-topics.ts";
+import { accessError } from "../access/requirement.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.ts";
 import {
   assertGroupsSupported,
   existingGroup,
@@ -21,10 +21,10 @@ import {
   type GroupName,
   groupQuery,
   parseGroup,
-} from "../shares/group-access.js";
-import { groupDetailsSchema } from "../shares/group-json.js";
-import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.js";
-import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../shares/group-access.ts";
+import { groupDetailsSchema } from "../shares/group-json.ts";
+import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.ts";
+import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type Details = Json<typeof groupDetailsSchema>;
 

@@ -6,16 +6,16 @@
  * response is sent.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
-import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
-import { assertInvariant, JangadaError } from "../../../base/errors.js";
-import { isJoinProof, JOIN_PROOF_HEADER } from "../../../services/security/join-proof.js";
-import type { AuditActor } from "../access/audit.js";
-import { otherSiteError } from "../access/other-sites.js";
-import { assertMet, isAccessError, type Requirement } from "../access/requirement.js";
-import { redeemTicket } from "../access/ticket-scope.js";
-import { type HttpContext, isReading } from "../context.js";
-import { isTicketAddress } from "../request/ticket-address.js";
-import { storedNameOf } from "../request/topic-path.js";
+import { ANONYMOUS_IDENTITY } from "../../../base/access/model.ts";
+import { assertInvariant, JangadaError } from "../../../base/errors.ts";
+import { isJoinProof, JOIN_PROOF_HEADER } from "../../../services/security/join-proof.ts";
+import type { AuditActor } from "../access/audit.ts";
+import { otherSiteError } from "../access/other-sites.ts";
+import { assertMet, isAccessError, type Requirement } from "../access/requirement.ts";
+import { redeemTicket } from "../access/ticket-scope.ts";
+import { type HttpContext, isReading } from "../context.ts";
+import { isTicketAddress } from "../request/ticket-address.ts";
+import { storedNameOf } from "../request/topic-path.ts";
 
 declare module "fastify" {
   interface FastifyContextConfig {

@@ -1,8 +1,8 @@
 /** The schema and conversion for the size of a member's history, and the forecast of how long it lasts. */
 
 import * as z from "zod";
-import type { HistoryView } from "../../../services/retention/control.js";
-import type { Json } from "./route.js";
+import type { HistoryView } from "../../../services/retention/control.ts";
+import type { Json } from "./route.ts";
 
 const figure = z.number();
 

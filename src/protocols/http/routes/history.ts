@@ -1,12 +1,12 @@
 /** The route that reads one topic's stored messages in pages, oldest first. */
 
 import type { IncomingMessage } from "node:http";
-import { admitToPublishers } from "../access/publisher-permission.js";
-import { caughtUp } from "../consistency.js";
-import { identityOf } from "../context.js";
-import { findPage } from "../history/find-page.js";
-import { Query } from "../request/query.js";
-import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
+import { admitToPublishers } from "../access/publisher-permission.ts";
+import { caughtUp } from "../consistency.ts";
+import { identityOf } from "../context.ts";
+import { findPage } from "../history/find-page.ts";
+import { Query } from "../request/query.ts";
+import { pathOf, publicPath, topicParams } from "../request/topic-path.ts";
 import {
   acceptedType,
   historyQuery,
@@ -14,9 +14,9 @@ import {
   parseHistoryRequest,
   respondWithPage,
   topicSource,
-} from "./history-page.js";
-import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
-import { topicNamed } from "./topics.js";
+} from "./history-page.ts";
+import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.ts";
+import { topicNamed } from "./topics.ts";
 
 /**
  * Returns the start of a link to another page. If the request names the topic in its query, the link is only

@@ -1,16 +1,16 @@
 /** The /access/issuers routes, which list, add, change and remove the issuers of tokens. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import type { Plan } from "../access/changes.js";
-import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
-import { issuerRows } from "../administration/document.js";
-import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../administration/issuer-changes.js";
-import { assertNoLockout, forceFlag } from "../administration/lockout.js";
-import { warningsOf } from "../administration/rule-checks.js";
-import type { HttpContext } from "../context.js";
-import { flag } from "../request/query.js";
-import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import type { Plan } from "../access/changes.ts";
+import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
+import { issuerRows } from "../administration/document.ts";
+import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../administration/issuer-changes.ts";
+import { assertNoLockout, forceFlag } from "../administration/lockout.ts";
+import { warningsOf } from "../administration/rule-checks.ts";
+import type { HttpContext } from "../context.ts";
+import { flag } from "../request/query.ts";
+import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const issuerSchema = z
   .object({

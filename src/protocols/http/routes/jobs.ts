@@ -3,12 +3,12 @@
  * discard them.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import { deadPage, failingPage } from "../../../services/queues/failed-jobs.js";
-import { deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
-import { publisherQuery } from "../access/publisher-permission.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { consumerParams } from "../consumers/consumer-access.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { deadPage, failingPage } from "../../../services/queues/failed-jobs.ts";
+import { deadTopicOf } from "../../../state-machine/consumers/consumer-view.ts";
+import { publisherQuery } from "../access/publisher-permission.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { consumerParams } from "../consumers/consumer-access.ts";
 import {
   assertMayListLetters,
   discardAll,
@@ -17,11 +17,11 @@ import {
   listJobs,
   showJob,
   steerJob,
-} from "../consumers/job-requests.js";
-import { searchOf } from "../consumers/job-search.js";
-import { identityOf } from "../context.js";
-import { pageQuery } from "../request/query.js";
-import { type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../consumers/job-requests.ts";
+import { searchOf } from "../consumers/job-search.ts";
+import { identityOf } from "../context.ts";
+import { pageQuery } from "../request/query.ts";
+import { type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const ACT_ERRORS = ["consumer_not_found", ...WRITE_ERRORS] as const;
 

@@ -5,17 +5,17 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { isImpliedGroup } from "../../../base/access/check.js";
-import { ANONYMOUS_IDENTITY, type Identity, PERMISSIONS } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { readCookie } from "../../../services/security/cookies.js";
-import type { CommandResult } from "../../../state-machine/effects.js";
-import { cookieName, cookieValue, setCookie } from "../access/headers.js";
-import { isAccessError } from "../access/requirement.js";
-import type { HttpContext } from "../context.js";
-import { isCrossSite } from "../request/origins.js";
-import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { isImpliedGroup } from "../../../base/access/check.ts";
+import { ANONYMOUS_IDENTITY, type Identity, PERMISSIONS } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { readCookie } from "../../../services/security/cookies.ts";
+import type { CommandResult } from "../../../state-machine/effects.ts";
+import { cookieName, cookieValue, setCookie } from "../access/headers.ts";
+import { isAccessError } from "../access/requirement.ts";
+import type { HttpContext } from "../context.ts";
+import { isCrossSite } from "../request/origins.ts";
+import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const credentialsSchema = z
   .strictObject({ user: z.string(), password: z.string() })

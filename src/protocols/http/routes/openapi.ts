@@ -2,13 +2,13 @@
 import { STATUS_CODES } from "node:http";
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
-import { assertInvariant, type ErrorCode } from "../../../base/errors.js";
-import { version } from "../../../base/runtime/package.js";
-import { REQUIREMENTS } from "../access/requirement.js";
-import { isReading } from "../context.js";
-import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.js";
-import type { ParameterSchemas } from "../request/query.js";
-import type { Content, Operation, RouteResponse } from "./route.js";
+import { assertInvariant, type ErrorCode } from "../../../base/errors.ts";
+import { version } from "../../../base/runtime/package.ts";
+import { REQUIREMENTS } from "../access/requirement.ts";
+import { isReading } from "../context.ts";
+import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.ts";
+import type { ParameterSchemas } from "../request/query.ts";
+import type { Content, Operation, RouteResponse } from "./route.ts";
 
 const DESCRIPTION = `The HTTP API of a Raft-replicated message broker. HTTP, Server-Sent Events (SSE) and MQTT clients share the same topics.
 

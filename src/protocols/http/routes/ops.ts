@@ -1,12 +1,12 @@
 /** Routes for operators and probes: the overview, health, readiness, node facts, metrics and OpenAPI. */
 import * as z from "zod";
-import type { Permissions } from "../../../base/access/permissions.js";
-import { CANNOT_COMMIT, JangadaError } from "../../../base/errors.js";
-import type { DiskNotice } from "../../../replica/broker.js";
-import { shapes } from "../../../services/overview/base/report.js";
-import { mayName } from "../access/readable-topics.js";
-import { requestPermissionsOf } from "../context.js";
-import { countSchema, positive, type Route, route, UNLIMITED } from "./route.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import { CANNOT_COMMIT, JangadaError } from "../../../base/errors.ts";
+import type { DiskNotice } from "../../../replica/broker.ts";
+import { shapes } from "../../../services/overview/base/report.ts";
+import { mayName } from "../access/readable-topics.ts";
+import { requestPermissionsOf } from "../context.ts";
+import { countSchema, positive, type Route, route, UNLIMITED } from "./route.ts";
 
 const DISK_HUNG = "this node's disk hangs, so it stores nothing new: check the disk, or use another node";
 

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
-import { packageRoot } from "../../../base/runtime/package.js";
+import { packageRoot } from "../../../base/runtime/package.ts";
 
 /** The build's output directory for pages. */
 const PAGES_DIRECTORY = join("dist", "pages");

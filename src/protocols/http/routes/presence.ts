@@ -3,9 +3,9 @@
  * `$clients/ID`.
  */
 import * as z from "zod";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { submitAsAdmin } from "../context.js";
-import { type Route, route, WRITE_ERRORS } from "./route.js";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { submitAsAdmin } from "../context.ts";
+import { type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const setting = z.strictObject({ enabled: z.boolean() }).meta({ id: "ClientPresence" });
 

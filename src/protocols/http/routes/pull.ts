@@ -1,19 +1,19 @@
 /** The HTTP routes with which clients pull a consumer's messages and acknowledge them. */
 import * as z from "zod";
-import { readDuration } from "../../../../common/units.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { AckRequest, JobDelivery } from "../../../services/consumers/consumers.js";
-import type { Dates } from "../../../state-machine/stream/calendar.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { publisherQuery } from "../access/publisher-permission.js";
-import { asWorker, consumerParams } from "../consumers/consumer-access.js";
-import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
-import { identityOf } from "../context.js";
-import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { paramsOf } from "../request/topic-path.js";
-import { ResponseText } from "../response-text.js";
-import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { readDuration } from "../../../../common/units.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { AckRequest, JobDelivery } from "../../../services/consumers/consumers.ts";
+import type { Dates } from "../../../state-machine/stream/calendar.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { publisherQuery } from "../access/publisher-permission.ts";
+import { asWorker, consumerParams } from "../consumers/consumer-access.ts";
+import { millisecondsOf, seconds } from "../consumers/consumer-settings.ts";
+import { identityOf } from "../context.ts";
+import { envelopeJson, envelopeSchema } from "../message/envelope.ts";
+import { paramsOf } from "../request/topic-path.ts";
+import { ResponseText } from "../response-text.ts";
+import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;

@@ -7,11 +7,11 @@
 import { randomUUID } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { compareStrings } from "../../../../common/sorted-set.js";
-import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { compareStrings } from "../../../../common/sorted-set.ts";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.ts";
 
 /** A function that calls `visit` with each row's key and the integer value to sort it by. */
 type Measure = (visit: (key: string, value: number) => void) => Promise<void>;

@@ -2,26 +2,26 @@
 
 import type { ServerResponse } from "node:http";
 import * as z from "zod";
-import { NO_REMOVALS, type Removals } from "../../../../common/removals.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
+import { NO_REMOVALS, type Removals } from "../../../../common/removals.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
 import {
   removedWithImports,
   removedWithTopic,
   removedWithUsers,
-} from "../../../services/retention/removals.js";
+} from "../../../services/retention/removals.ts";
 import {
   patchConsumerSettings,
   patchSchema,
   putSchema,
   replaceConsumerSettings,
-} from "../consumers/consumer-settings.js";
-import type { HttpContext } from "../context.js";
-import { assertStored } from "../request/topic-path.js";
-import { findGroup, parseGroup } from "../shares/group-access.js";
-import { startPositionOf, startSchema } from "../stream/start-position.js";
-import { countSchema, positive, type Route, route } from "./route.js";
+} from "../consumers/consumer-settings.ts";
+import type { HttpContext } from "../context.ts";
+import { assertStored } from "../request/topic-path.ts";
+import { findGroup, parseGroup } from "../shares/group-access.ts";
+import { startPositionOf, startSchema } from "../stream/start-position.ts";
+import { countSchema, positive, type Route, route } from "./route.ts";
 
 export const removalsShape = {
   topics: countSchema.describe("The number of topics that are deleted or lose messages."),

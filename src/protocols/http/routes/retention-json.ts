@@ -1,12 +1,12 @@
 /** Schemas and conversions for retention rules in HTTP requests and responses. */
 
 import * as z from "zod";
-import { formatDurationMs, monthsAsDays, parseBytes, readDuration } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import type { TopicRetention } from "../../../services/retention/control.js";
-import type { RetentionRule } from "../../../state-machine/command.js";
-import { refuseAmbiguous } from "../../duration-rules.js";
-import { type Json, positive } from "./route.js";
+import { formatDurationMs, monthsAsDays, parseBytes, readDuration } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import type { TopicRetention } from "../../../services/retention/control.ts";
+import type { RetentionRule } from "../../../state-machine/command.ts";
+import { refuseAmbiguous } from "../../duration-rules.ts";
+import { type Json, positive } from "./route.ts";
 
 const AGE_RULE = 'a duration with a unit, such as "12h", "30d" or "1y", or "forever"';
 const BYTES_RULE = 'a size, such as "500MiB" or "20GiB", or a whole number of bytes';

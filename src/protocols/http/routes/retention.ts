@@ -4,17 +4,17 @@
  */
 
 import * as z from "zod";
-import { RULE_STATES } from "../../../services/overview/base/report.js";
-import type { RetentionChange } from "../../../state-machine/command.js";
-import { assertMet } from "../access/requirement.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { flag } from "../request/query.js";
-import { assertStored } from "../request/topic-path.js";
-import { historyJson, historySchema } from "./history-json.js";
-import { removalsSchema } from "./removals.js";
-import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
-import { type Call, countSchema, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { RULE_STATES } from "../../../services/overview/base/report.ts";
+import type { RetentionChange } from "../../../state-machine/command.ts";
+import { assertMet } from "../access/requirement.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { flag } from "../request/query.ts";
+import { assertStored } from "../request/topic-path.ts";
+import { historyJson, historySchema } from "./history-json.ts";
+import { removalsSchema } from "./removals.ts";
+import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.ts";
+import { type Call, countSchema, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const changeQuery = {
   filter: z

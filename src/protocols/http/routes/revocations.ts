@@ -1,29 +1,29 @@
 /** The /access/revocations routes, which revoke tokens before they expire, and list and undo revocations. */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { TopN } from "../../../../common/top-n.js";
-import type { Warn } from "../../../../common/units.js";
-import type { Identity } from "../../../base/access/model.js";
-import { keyOfTarget, type Revocation } from "../../../base/access/revocations.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { IssuerSettings } from "../../../services/security/issuers.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { TopN } from "../../../../common/top-n.ts";
+import type { Warn } from "../../../../common/units.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { keyOfTarget, type Revocation } from "../../../base/access/revocations.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { IssuerSettings } from "../../../services/security/issuers.ts";
 import {
   type IssuerLead,
   type NamedTokens,
   restoreCommandOf,
   revokeCommandOf,
-} from "../../../services/security/revoke-tokens.js";
-import { CLOCK_LEADS_SINCE } from "../../../state-machine/cluster-version.js";
-import { SINCE_RULE, sinceOf } from "../../replay-rules.js";
-import { quoteIfNeeded } from "../access/changes.js";
-import { accessError, assertMet, HOW_TO_REVOKE } from "../access/requirement.js";
-import { type HttpContext, identityOf, submitted } from "../context.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { revokedCertificateRoutes } from "./revoked-certificates.js";
-import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../../../services/security/revoke-tokens.ts";
+import { CLOCK_LEADS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { SINCE_RULE, sinceOf } from "../../replay-rules.ts";
+import { quoteIfNeeded } from "../access/changes.ts";
+import { accessError, assertMet, HOW_TO_REVOKE } from "../access/requirement.ts";
+import { type HttpContext, identityOf, submitted } from "../context.ts";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { revokedCertificateRoutes } from "./revoked-certificates.ts";
+import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const DESCRIPTION_LENGTH_MAX = 2_000;
 const ISSUER = "The issuer's name, as in the `iss` claim of its tokens.";

@@ -1,28 +1,28 @@
 /** The /access/revoked-certificates routes, which revoke client certificates, and list and undo revocations. */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { TopN } from "../../../../common/top-n.js";
-import type { Warn } from "../../../../common/units.js";
-import type { CertificateId } from "../../../base/access/model.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { TopN } from "../../../../common/top-n.ts";
+import type { Warn } from "../../../../common/units.ts";
+import type { CertificateId } from "../../../base/access/model.ts";
 import {
   ANY_CA,
   keyOfTarget,
   type Revocation,
   targetOfCertificate,
-} from "../../../base/access/revocations.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
+} from "../../../base/access/revocations.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
 import {
   canonicalName,
   parseSerial,
   RANDOM_SERIAL_LENGTH,
-} from "../../../services/security/certificate-ids.js";
-import { REVOKED_CERTIFICATES_SINCE } from "../../../state-machine/cluster-version.js";
-import { assertSupported, quoteIfNeeded } from "../access/changes.js";
-import { type HttpContext, submitAsAdmin } from "../context.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../../../services/security/certificate-ids.ts";
+import { REVOKED_CERTIFICATES_SINCE } from "../../../state-machine/cluster-version.ts";
+import { assertSupported, quoteIfNeeded } from "../access/changes.ts";
+import { type HttpContext, submitAsAdmin } from "../context.ts";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const PATH = "/access/revoked-certificates";
 const BODY_BYTES_MAX = 1024 * 1024;

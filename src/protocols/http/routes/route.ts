@@ -35,27 +35,27 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import { asJob, beginPiece, notePiece } from "../../../../common/job-notes.js";
-import type { ErrorCode } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { SeriesCache } from "../../../store/series/cache.js";
-import { assertMet, type Requirement } from "../access/requirement.js";
-import { awaitConsistency } from "../consistency.js";
-import type { OpenPulls } from "../consumers/open-pulls.js";
-import { type HttpContext, identityOf } from "../context.js";
-import type { HistoryReads } from "../history/history-reads.js";
-import type { TimeIndex } from "../history/time-index.js";
-import type { PatchTurns } from "../patch-turns.js";
-import { type EntryLimit, isLarge, parseJsonBody } from "../request/json-body.js";
-import { type ParameterSchemas, queryOf, type ValuesOf } from "../request/query.js";
-import { paramsOf } from "../request/topic-path.js";
-import type { RequestQueue } from "../request-queue.js";
-import { ResponseText } from "../response-text.js";
-import type { StreamFormats } from "../stream/stream-formats.js";
-import type { EventStreams } from "../stream/streams.js";
-import type { LastValues } from "../tree/last-values.js";
-import type { Selections } from "../tree/selections.js";
-import type { Ranking } from "./ranking.js";
+import { asJob, beginPiece, notePiece } from "../../../../common/job-notes.ts";
+import type { ErrorCode } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { SeriesCache } from "../../../store/series/cache.ts";
+import { assertMet, type Requirement } from "../access/requirement.ts";
+import { awaitConsistency } from "../consistency.ts";
+import type { OpenPulls } from "../consumers/open-pulls.ts";
+import { type HttpContext, identityOf } from "../context.ts";
+import type { HistoryReads } from "../history/history-reads.ts";
+import type { TimeIndex } from "../history/time-index.ts";
+import type { PatchTurns } from "../patch-turns.ts";
+import { type EntryLimit, isLarge, parseJsonBody } from "../request/json-body.ts";
+import { type ParameterSchemas, queryOf, type ValuesOf } from "../request/query.ts";
+import { paramsOf } from "../request/topic-path.ts";
+import type { RequestQueue } from "../request-queue.ts";
+import { ResponseText } from "../response-text.ts";
+import type { StreamFormats } from "../stream/stream-formats.ts";
+import type { EventStreams } from "../stream/streams.ts";
+import type { LastValues } from "../tree/last-values.ts";
+import type { Selections } from "../tree/selections.ts";
+import type { Ranking } from "./ranking.ts";
 
 /** The server's context, and the state that routes keep between requests. */
 export interface RouteContext extends HttpContext {

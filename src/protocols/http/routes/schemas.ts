@@ -2,16 +2,16 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { limits } from "../../../base/limits/limits.js";
-import { SchemaTrial, STORED_KINDS } from "../../../services/schemas/trial.js";
-import { compileNew, newCompiler } from "../../../services/schemas/validators.js";
-import type { Refusal } from "../../../state-machine/schemas/schemas.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { timestamp } from "../message/envelope.js";
-import { entryLimit } from "../request/json-body.js";
-import { countSchema, type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { SchemaTrial, STORED_KINDS } from "../../../services/schemas/trial.ts";
+import { compileNew, newCompiler } from "../../../services/schemas/validators.ts";
+import type { Refusal } from "../../../state-machine/schemas/schemas.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { timestamp } from "../message/envelope.ts";
+import { entryLimit } from "../request/json-body.ts";
+import { countSchema, type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const filter = z
   .string("?filter= is missing: /schemas?filter=trucks/%2B/position")

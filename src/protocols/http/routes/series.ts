@@ -4,40 +4,40 @@
  */
 
 import * as z from "zod";
-import { csvText } from "../../../../common/csv-text.js";
-import { WHOLE } from "../../../../common/fields.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { formatExactBytes } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.js";
-import { limits } from "../../../base/limits/limits.js";
-import { givenBounds } from "../../../base/runtime/given-memory.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { isWildcard } from "../../../base/topic-names/topic-name.js";
-import { EVENTS_MAX } from "../../../store/series/counter.js";
-import { METERS } from "../../../store/series/counter-rules.js";
-import { cellsOf, seriesColumnsOf } from "../../../store/series/csv.js";
-import { assertFewSteps, finestStepMs } from "../../../store/series/grid.js";
-import { KINDS } from "../../../store/series/points.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { timeMsOf } from "../../replay-rules.js";
-import { caughtUp, POSITION_HEADER } from "../consistency.js";
-import { identityOf } from "../context.js";
-import { parseRangeEnd } from "../history/before.js";
-import { readWithRetentionRetry } from "../history/retention-retry.js";
-import { type FoundLine, readLine, type SeriesCall } from "../history/series-line.js";
-import { fieldPathOf, parseSeriesQuery, seriesQuery } from "../history/series-query.js";
-import type { SeriesLine } from "../history/series-report.js";
-import { timestamp } from "../message/envelope.js";
-import { preferredType } from "../request/accept.js";
-import { Query } from "../request/query.js";
-import { parseReplayQuery } from "../request/replay.js";
-import { topicParams } from "../request/topic-path.js";
-import { addDataWarnings } from "../request/warnings.js";
-import { ResponseText } from "../response-text.js";
-import { filtersOf } from "../stream/stream-plan.js";
-import { readWithinPermissions, topicsParameter } from "./filters.js";
-import { JSON_TYPE, topicSource } from "./history-page.js";
+import { csvText } from "../../../../common/csv-text.ts";
+import { WHOLE } from "../../../../common/fields.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { formatExactBytes } from "../../../../common/units.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { givenBounds } from "../../../base/runtime/given-memory.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { EVENTS_MAX } from "../../../store/series/counter.ts";
+import { METERS } from "../../../store/series/counter-rules.ts";
+import { cellsOf, seriesColumnsOf } from "../../../store/series/csv.ts";
+import { assertFewSteps, finestStepMs } from "../../../store/series/grid.ts";
+import { KINDS } from "../../../store/series/points.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { timeMsOf } from "../../replay-rules.ts";
+import { caughtUp, POSITION_HEADER } from "../consistency.ts";
+import { identityOf } from "../context.ts";
+import { parseRangeEnd } from "../history/before.ts";
+import { readWithRetentionRetry } from "../history/retention-retry.ts";
+import { type FoundLine, readLine, type SeriesCall } from "../history/series-line.ts";
+import { fieldPathOf, parseSeriesQuery, seriesQuery } from "../history/series-query.ts";
+import type { SeriesLine } from "../history/series-report.ts";
+import { timestamp } from "../message/envelope.ts";
+import { preferredType } from "../request/accept.ts";
+import { Query } from "../request/query.ts";
+import { parseReplayQuery } from "../request/replay.ts";
+import { topicParams } from "../request/topic-path.ts";
+import { addDataWarnings } from "../request/warnings.ts";
+import { ResponseText } from "../response-text.ts";
+import { filtersOf } from "../stream/stream-plan.ts";
+import { readWithinPermissions, topicsParameter } from "./filters.ts";
+import { JSON_TYPE, topicSource } from "./history-page.ts";
 import {
   type Call,
   countSchema,
@@ -46,8 +46,8 @@ import {
   type RouteContext,
   route,
   UNLIMITED,
-} from "./route.js";
-import { topicNamed } from "./topics.js";
+} from "./route.ts";
+import { topicNamed } from "./topics.ts";
 
 const CSV_TYPE = "text/csv";
 const SKIPPED_HEADER = "Jangada-Skipped";

@@ -1,22 +1,22 @@
 /** The /sessions routes, which list, show and delete the cluster's MQTT sessions, connected or not. */
 
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { JangadaError } from "../../../base/errors.ts";
 import {
   filterAsSent,
   inFlightOf,
   isActiveSubscription,
   searchByLag,
-} from "../../../services/overview/clients/sessions.js";
-import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.js";
-import { SESSION_NEVER_EXPIRES, type SubscriptionOptions } from "../../../state-machine/command.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import type { Dates } from "../../../state-machine/stream/calendar.js";
-import { mayName } from "../access/readable-topics.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { timestamp } from "../message/envelope.js";
+} from "../../../services/overview/clients/sessions.ts";
+import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.ts";
+import { SESSION_NEVER_EXPIRES, type SubscriptionOptions } from "../../../state-machine/command.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import type { Dates } from "../../../state-machine/stream/calendar.ts";
+import { mayName } from "../access/readable-topics.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { timestamp } from "../message/envelope.ts";
 import {
   keyOfCursor,
   type ListPage,
@@ -24,9 +24,9 @@ import {
   pageOf,
   pageQuery,
   type ValuesOf,
-} from "../request/query.js";
-import { clientParams, READABLE_ONLY, userName } from "./clients.js";
-import { lagFields, sortBy } from "./ranking.js";
+} from "../request/query.ts";
+import { clientParams, READABLE_ONLY, userName } from "./clients.ts";
+import { lagFields, sortBy } from "./ranking.ts";
 import {
   countSchema,
   type Json,
@@ -36,7 +36,7 @@ import {
   type RouteContext,
   route,
   WRITE_ERRORS,
-} from "./route.js";
+} from "./route.ts";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 

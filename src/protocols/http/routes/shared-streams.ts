@@ -1,17 +1,17 @@
 /** Opens the streams of a `POST /streams` request. Each succeeds or fails as it would in a request of its own. */
 import type { ServerResponse } from "node:http";
 import * as z from "zod";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isAccessError } from "../access/requirement.js";
-import { checkStreamQuota, reserveStreamQuota, withStreamQuota } from "../access/stream-permissions.js";
-import { problemOfError } from "../problem.js";
-import { Query } from "../request/query.js";
-import { SharedResponse } from "../stream/shared-response.js";
-import { EVENT_STREAM_TYPE } from "../stream/stream-formats.js";
-import { streamHeaders } from "../stream/streams.js";
-import type { RouteContext } from "./route.js";
-import { openStream } from "./stream-opening.js";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isAccessError } from "../access/requirement.ts";
+import { checkStreamQuota, reserveStreamQuota, withStreamQuota } from "../access/stream-permissions.ts";
+import { problemOfError } from "../problem.ts";
+import { Query } from "../request/query.ts";
+import { SharedResponse } from "../stream/shared-response.ts";
+import { EVENT_STREAM_TYPE } from "../stream/stream-formats.ts";
+import { streamHeaders } from "../stream/streams.ts";
+import type { RouteContext } from "./route.ts";
+import { openStream } from "./stream-opening.ts";
 
 const ONE_CONNECTION = { connections: 1, subscriptions: 0 };
 const PART_HEADERS = { accept: EVENT_STREAM_TYPE };

@@ -1,20 +1,20 @@
 /** The /shares routes, which list MQTT shared subscriptions and set the order that they keep. */
 import * as z from "zod";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isShareName } from "../../../base/topic-names/topic-name.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isShareName } from "../../../base/topic-names/topic-name.ts";
 import {
   describeShare,
   groupsByName,
   LISTED_MAX,
   settingsOf,
-} from "../../../services/overview/clients/shares.js";
-import { maySeeGroup } from "../access/readable-topics.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { groupSchema, orderSchema, settingsSchema } from "../shares/group-json.js";
-import { countSchema, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../../../services/overview/clients/shares.ts";
+import { maySeeGroup } from "../access/readable-topics.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { groupSchema, orderSchema, settingsSchema } from "../shares/group-json.ts";
+import { countSchema, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const shareSchema = settingsSchema
   .extend({

@@ -1,42 +1,42 @@
 /** Authorizes a request for an event stream, finds where the stream starts, and opens it. */
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
-import type { Warn } from "../../../../common/units.js";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { isDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { PresenceRequest } from "../../../services/presences.js";
-import { hasRates, type UserAccount } from "../../../services/security/usage.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { findReplayStart } from "../../replay-rules.js";
-import { assertMet } from "../access/requirement.js";
+import type { Warn } from "../../../../common/units.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { isDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import type { PresenceRequest } from "../../../services/presences.ts";
+import { hasRates, type UserAccount } from "../../../services/security/usage.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { findReplayStart } from "../../replay-rules.ts";
+import { assertMet } from "../access/requirement.ts";
 import {
   checkStreamQuota,
   readableFilters,
   reserveStreamQuota,
   type StreamQuota,
   withStreamQuota,
-} from "../access/stream-permissions.js";
-import { hiddenBeforeMsOf } from "../access/ticket-scope.js";
-import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
-import type { HttpContext } from "../context.js";
-import { marksOf } from "../message/marks.js";
-import { type CorsHeaders, exposing } from "../request/origins.js";
-import { isTicketAddress } from "../request/ticket-address.js";
-import { withEndToCome } from "../stream/cursor.js";
-import { findFilterStarts, type StreamFilter } from "../stream/filter-starts.js";
-import { isHidden, pastHidden } from "../stream/hidden-history.js";
-import type { StreamHeaders, StreamOutput } from "../stream/stream-output.js";
+} from "../access/stream-permissions.ts";
+import { hiddenBeforeMsOf } from "../access/ticket-scope.ts";
+import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.ts";
+import type { HttpContext } from "../context.ts";
+import { marksOf } from "../message/marks.ts";
+import { type CorsHeaders, exposing } from "../request/origins.ts";
+import { isTicketAddress } from "../request/ticket-address.ts";
+import { withEndToCome } from "../stream/cursor.ts";
+import { findFilterStarts, type StreamFilter } from "../stream/filter-starts.ts";
+import { isHidden, pastHidden } from "../stream/hidden-history.ts";
+import type { StreamHeaders, StreamOutput } from "../stream/stream-output.ts";
 import {
   type StreamPlan,
   type StreamSubject,
   startingAfter,
   streamPlanOf,
   subjectOf,
-} from "../stream/stream-plan.js";
-import { StreamPresence } from "../stream/stream-presence.js";
-import { streamHeaders } from "../stream/streams.js";
-import type { RouteContext } from "./route.js";
-import { topicNamed } from "./topics.js";
+} from "../stream/stream-plan.ts";
+import { StreamPresence } from "../stream/stream-presence.ts";
+import { streamHeaders } from "../stream/streams.ts";
+import type { RouteContext } from "./route.ts";
+import { topicNamed } from "./topics.ts";
 
 /** A request for one stream. Several may share an HTTP request and its response. */
 export interface StreamCall {

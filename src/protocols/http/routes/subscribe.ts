@@ -1,23 +1,23 @@
 /** The routes that open event streams: GET /topics/:topic/stream, GET /stream, POST /stream and POST /streams. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import { invalid } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { publisherQuery } from "../access/publisher-permission.js";
-import { assertMayReadAny } from "../access/stream-permissions.js";
-import { POSITION_HEADER } from "../consistency.js";
-import type { HttpContext } from "../context.js";
-import { presenceUserQuery } from "../message/presence-user.js";
-import { parseJsonBody } from "../request/json-body.js";
-import { flagAlias, Query } from "../request/query.js";
-import { replayQuery } from "../request/replay.js";
-import { topicParams } from "../request/topic-path.js";
-import { type StreamFilter, streamFilterSchema } from "../stream/filter-starts.js";
-import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
-import { SCOPE_HEADER } from "../stream/streams.js";
-import type { Route, RouteContext } from "./route.js";
-import { openSharedStreams, sharedBody } from "./shared-streams.js";
-import { APPLIED_HEADER, assertReadable, openStream } from "./stream-opening.js";
+import { invalid } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { publisherQuery } from "../access/publisher-permission.ts";
+import { assertMayReadAny } from "../access/stream-permissions.ts";
+import { POSITION_HEADER } from "../consistency.ts";
+import type { HttpContext } from "../context.ts";
+import { presenceUserQuery } from "../message/presence-user.ts";
+import { parseJsonBody } from "../request/json-body.ts";
+import { flagAlias, Query } from "../request/query.ts";
+import { replayQuery } from "../request/replay.ts";
+import { topicParams } from "../request/topic-path.ts";
+import { type StreamFilter, streamFilterSchema } from "../stream/filter-starts.ts";
+import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.ts";
+import { SCOPE_HEADER } from "../stream/streams.ts";
+import type { Route, RouteContext } from "./route.ts";
+import { openSharedStreams, sharedBody } from "./shared-streams.ts";
+import { APPLIED_HEADER, assertReadable, openStream } from "./stream-opening.ts";
 
 const streamBody = z
   .strictObject({

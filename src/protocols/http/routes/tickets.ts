@@ -3,19 +3,19 @@
  * open that URL with `EventSource`, without needing other credentials.
  */
 import * as z from "zod";
-import type { Warn } from "../../../../common/units.js";
-import { invalid } from "../../../base/errors.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import type { TicketScope } from "../../../services/security/tickets.js";
-import { presenceOf } from "../../presence-rules.js";
-import { SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
-import { assertMet } from "../access/requirement.js";
-import { readableFilters } from "../access/stream-permissions.js";
-import { signingKeyChanges } from "../administration/commit.js";
-import { type HttpContext, submitted } from "../context.js";
-import { ticketAddress } from "../request/ticket-address.js";
-import { filtersOf } from "../stream/stream-plan.js";
-import { route, WRITE_ERRORS } from "./route.js";
+import type { Warn } from "../../../../common/units.ts";
+import { invalid } from "../../../base/errors.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import type { TicketScope } from "../../../services/security/tickets.ts";
+import { presenceOf } from "../../presence-rules.ts";
+import { SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.ts";
+import { assertMet } from "../access/requirement.ts";
+import { readableFilters } from "../access/stream-permissions.ts";
+import { signingKeyChanges } from "../administration/commit.ts";
+import { type HttpContext, submitted } from "../context.ts";
+import { ticketAddress } from "../request/ticket-address.ts";
+import { filtersOf } from "../stream/stream-plan.ts";
+import { route, WRITE_ERRORS } from "./route.ts";
 
 const SECONDS_MAX = authenticationLimits.ticketMsMax / 1_000;
 const SECONDS = `must be a whole number from 1 to ${SECONDS_MAX}`;

@@ -1,19 +1,19 @@
 /** The /topics routes, which create, list, show and delete topics, and change their retention. */
 
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { isStoredName } from "../../../base/topic-names/topic-name.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import { readableTopics } from "../access/readable-topics.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { eventId, offset, timestamp } from "../message/envelope.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { assertWritable, publicPath, topicParams } from "../request/topic-path.js";
-import { rate, sortBy } from "./ranking.js";
-import { inForceJson, inForceSchema } from "./retention-json.js";
-import { countSchema, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { isStoredName } from "../../../base/topic-names/topic-name.ts";
+import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import { readableTopics } from "../access/readable-topics.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
+import { eventId, offset, timestamp } from "../message/envelope.ts";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
+import { assertWritable, publicPath, topicParams } from "../request/topic-path.ts";
+import { rate, sortBy } from "./ranking.ts";
+import { inForceJson, inForceSchema } from "./retention-json.ts";
+import { countSchema, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const retentionSchema = z
   .strictObject({ ageMs: positive.optional(), bytes: positive.optional() })

@@ -2,13 +2,13 @@
 
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import type { Permissions } from "../../../base/access/permissions.js";
-import { denialReason } from "../../../base/access/refusal-cause.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { consumerReaders } from "../../../services/consumers/consumer-trace.js";
-import { messageAt, newestMessage } from "../../../services/find-message.js";
+import type { Identity } from "../../../base/access/model.ts";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import { denialReason } from "../../../base/access/refusal-cause.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { consumerReaders } from "../../../services/consumers/consumer-trace.ts";
+import { messageAt, newestMessage } from "../../../services/find-message.ts";
 import {
   type Delivery,
   type DeliveryPage,
@@ -18,25 +18,25 @@ import {
   pageOfDeliveries,
   sourceFor,
   type TraceCursor,
-} from "../../../services/trace/trace.js";
+} from "../../../services/trace/trace.ts";
 import {
   TRACE_REASONS,
   TRACE_STATES,
   type TraceSource,
   unknown,
   wordingOf,
-} from "../../../services/trace/verdict.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { publisherFields } from "../../publisher-json.js";
-import { mayName } from "../access/readable-topics.js";
-import { accessError, assertMet } from "../access/requirement.js";
-import { awaitConsistency, consistency, isLost } from "../consistency.js";
-import { identityOf, requestPermissionsOf } from "../context.js";
-import { asBuffer, eventId, publisherSchema, timestamp } from "../message/envelope.js";
-import { cursorOfKey, keyOfCursor, nextCursor, pageQuery, type ValuesOf } from "../request/query.js";
-import { assertStored } from "../request/topic-path.js";
-import { type Call, countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
-import { topicNamed } from "./topics.js";
+} from "../../../services/trace/verdict.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { publisherFields } from "../../publisher-json.ts";
+import { mayName } from "../access/readable-topics.ts";
+import { accessError, assertMet } from "../access/requirement.ts";
+import { awaitConsistency, consistency, isLost } from "../consistency.ts";
+import { identityOf, requestPermissionsOf } from "../context.ts";
+import { asBuffer, eventId, publisherSchema, timestamp } from "../message/envelope.ts";
+import { cursorOfKey, keyOfCursor, nextCursor, pageQuery, type ValuesOf } from "../request/query.ts";
+import { assertStored } from "../request/topic-path.ts";
+import { type Call, countSchema, type Json, type Route, type RouteContext, route } from "./route.ts";
+import { topicNamed } from "./topics.ts";
 
 const READERS = [consumerReaders, ...MQTT_READERS];
 const MONITORING = "$SYS/#";

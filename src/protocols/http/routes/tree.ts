@@ -1,16 +1,16 @@
 /** GET /tree lists the topics as a paginated tree with their last values, or searches their names. */
 import * as z from "zod";
-import type { Permissions } from "../../../base/access/permissions.js";
-import { limits } from "../../../base/limits/limits.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { awaitConsistency, consistency } from "../consistency.js";
-import { requestPermissionsOf } from "../context.js";
-import { timestamp } from "../message/envelope.js";
-import type { ValuesOf } from "../request/query.js";
-import { NO_VALUE, previewSchema } from "../tree/last-values.js";
-import { flatOutlineOf, outlineOf, type Row } from "../tree/outline.js";
-import { rangeOf, type TreeSelection } from "../tree/selection.js";
-import { countSchema, type Json, positive, type Route, type RouteContext, route } from "./route.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { awaitConsistency, consistency } from "../consistency.ts";
+import { requestPermissionsOf } from "../context.ts";
+import { timestamp } from "../message/envelope.ts";
+import type { ValuesOf } from "../request/query.ts";
+import { NO_VALUE, previewSchema } from "../tree/last-values.ts";
+import { flatOutlineOf, outlineOf, type Row } from "../tree/outline.ts";
+import { rangeOf, type TreeSelection } from "../tree/selection.ts";
+import { countSchema, type Json, positive, type Route, type RouteContext, route } from "./route.ts";
 
 const ROWS_MAX = 500;
 /**

@@ -4,15 +4,15 @@
  * delete the whole topic.
  */
 
-import { invalid } from "../../../base/errors.js";
-import { switchOf } from "../../../config/kinds.js";
-import { isDryRunName, isGuardName, versionIn } from "../../version-rules.js";
-import { isReading } from "../context.js";
-import { Query } from "../request/query.js";
-import type { RequestHead } from "../request/request-head.js";
-import { decodeSegment, pathOf } from "../request/topic-path.js";
-import { isCacheBuster, nearestParameter, undeclaredIn } from "../request/unknown-parameters.js";
-import type { Operation } from "./route.js";
+import { invalid } from "../../../base/errors.ts";
+import { switchOf } from "../../../config/kinds.ts";
+import { isDryRunName, isGuardName, versionIn } from "../../version-rules.ts";
+import { isReading } from "../context.ts";
+import { Query } from "../request/query.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import { decodeSegment, pathOf } from "../request/topic-path.ts";
+import { isCacheBuster, nearestParameter, undeclaredIn } from "../request/unknown-parameters.ts";
+import type { Operation } from "./route.ts";
 
 /**
  * Matches request headers that a write must not silently ignore, because they ask for a precondition (`If-*`)

@@ -1,9 +1,9 @@
 /** The routes for the limits of users and groups, and for their usage. */
 import * as z from "zod";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
-import { limitsRows, limitsSchema, sortedBy, subject, withLimits } from "../administration/document.js";
-import { warningsOf } from "../administration/rule-checks.js";
-import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
+import { limitsRows, limitsSchema, sortedBy, subject, withLimits } from "../administration/document.ts";
+import { warningsOf } from "../administration/rule-checks.ts";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const userLimit = countSchema.describe("The limit per user on each node. 0 means no limit.");
 const userLimits = z

@@ -1,26 +1,26 @@
 /** The /access/users routes, which list, add, update and remove individual users. */
 import * as z from "zod";
-import { quoted } from "../../../../common/format.js";
-import { TopN } from "../../../../common/top-n.js";
-import { type AccessChange, ADMINS, type User } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { generatePassword } from "../../../services/security/passwords.js";
-import { describeAccessChange, sortedGroups } from "../access/changes.js";
-import { closedFlag, commitAccessChanges, warningList } from "../administration/commit.js";
-import { blockedFlag, groupList } from "../administration/document.js";
-import { stopWorkOf } from "../administration/leaked-password.js";
+import { quoted } from "../../../../common/format.ts";
+import { TopN } from "../../../../common/top-n.ts";
+import { type AccessChange, ADMINS, type User } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { generatePassword } from "../../../services/security/passwords.ts";
+import { describeAccessChange, sortedGroups } from "../access/changes.ts";
+import { closedFlag, commitAccessChanges, warningList } from "../administration/commit.ts";
+import { blockedFlag, groupList } from "../administration/document.ts";
+import { stopWorkOf } from "../administration/leaked-password.ts";
 import {
   assertNoLockout,
   forceFlag,
   HOW_TO_ADD_ADMINISTRATOR,
   leavesAdministrator,
-} from "../administration/lockout.js";
-import { endSessionsOfRemoved, freedNameWarnings, removalOf } from "../administration/user-removal.js";
-import type { HttpContext } from "../context.js";
-import { pageQuery } from "../request/query.js";
-import { addDataWarnings } from "../request/warnings.js";
-import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+} from "../administration/lockout.ts";
+import { endSessionsOfRemoved, freedNameWarnings, removalOf } from "../administration/user-removal.ts";
+import type { HttpContext } from "../context.ts";
+import { pageQuery } from "../request/query.ts";
+import { addDataWarnings } from "../request/warnings.ts";
+import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 /** The name that makes a cluster's first user an administrator. */
 const ADMIN = "admin";

@@ -5,10 +5,10 @@
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.ts";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.ts";
 
 /**
  * How many HTTP connections beyond the connection limit are still accepted, only to be sent an error

@@ -17,10 +17,10 @@ import {
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { asError } from "../../../../common/errors.js";
-import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
+import { asError } from "../../../../common/errors.ts";
+import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import {
   FORWARDED_REQUESTS,
   type ForwardedRequest,
@@ -29,8 +29,8 @@ import {
   isFromOwnPage,
   isReading,
   type MemberAccess,
-} from "../context.js";
-import type { Operation } from "../routes/route.js";
+} from "../context.ts";
+import type { Operation } from "../routes/route.ts";
 
 const CLIENT_HEADER = "jangada-client";
 

@@ -13,14 +13,14 @@ import {
   type ServerOptions,
 } from "node:http2";
 import type { TLSSocket } from "node:tls";
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import { limits } from "../../../base/limits/limits.js";
-import { type Cancel, systemClock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { HttpContext } from "../context.js";
-import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.js";
-import { LINGER_MS, refuseUnread } from "../linger.js";
-import { type HttpProblem, problemOf, sendProblem } from "../problem.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { type Cancel, systemClock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { HttpContext } from "../context.ts";
+import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.ts";
+import { LINGER_MS, refuseUnread } from "../linger.ts";
+import { type HttpProblem, problemOf, sendProblem } from "../problem.ts";
 import {
   BODY_STALLED,
   type Connections,
@@ -28,7 +28,7 @@ import {
   type HttpConnectionOptions,
   REFUSED_AT_ONCE_MAX,
   UploadWatch,
-} from "./connections.js";
+} from "./connections.ts";
 
 export interface Http2Options extends HttpConnectionOptions, Pick<HttpContext, "cors"> {
   readonly connections: Connections;

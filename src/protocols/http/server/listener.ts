@@ -5,21 +5,21 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { limits } from "../../../base/limits/limits.js";
-import { type Logger, silentLogger } from "../../../base/runtime/logger.js";
-import { startsOpen } from "../../../config/hosts.js";
-import { joinPeer } from "../../../config/peer-address.js";
-import { Ports, type TransportOptions } from "../../listen/ports.js";
-import type { SocketBudget } from "../../socket-budget.js";
-import { type ArrivalSettings, hostNamesOf, takesAnyNameIfClosed } from "../access/arrival-check.js";
-import type { HttpContext } from "../context.js";
-import { refuseUnread } from "../linger.js";
-import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
-import { Cors } from "../request/origins.js";
-import { Connections, type HttpConnectionOptions, REFUSED_AT_ONCE_MAX } from "./connections.js";
-import { Http2Connections } from "./http2.js";
-import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.js";
-import { refuseUpgrade, ServerRequest } from "./websocket.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { type Logger, silentLogger } from "../../../base/runtime/logger.ts";
+import { startsOpen } from "../../../config/hosts.ts";
+import { joinPeer } from "../../../config/peer-address.ts";
+import { Ports, type TransportOptions } from "../../listen/ports.ts";
+import type { SocketBudget } from "../../socket-budget.ts";
+import { type ArrivalSettings, hostNamesOf, takesAnyNameIfClosed } from "../access/arrival-check.ts";
+import type { HttpContext } from "../context.ts";
+import { refuseUnread } from "../linger.ts";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.ts";
+import { Cors } from "../request/origins.ts";
+import { Connections, type HttpConnectionOptions, REFUSED_AT_ONCE_MAX } from "./connections.ts";
+import { Http2Connections } from "./http2.ts";
+import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.ts";
+import { refuseUpgrade, ServerRequest } from "./websocket.ts";
 
 export interface HttpListenerOptions extends HttpConnectionOptions, TransportOptions, ArrivalSettings {
   /** The TCP port to listen on, or 0 for any free port. */

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { limits } from "../../../base/limits/limits.js";
+import { limits } from "../../../base/limits/limits.ts";
 
 /** The state of the pipelined requests that wait behind a connection's current request. */
 interface Queue {

@@ -5,32 +5,32 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { isLoopback } from "../../../config/hosts.js";
-import type { BufferBudget } from "../../buffer-budget.js";
-import type { ProtocolServer } from "../../protocol-server.js";
-import type { TransferQueue } from "../../transfer-queue.js";
-import { ArrivalCheck } from "../access/arrival-check.js";
-import { Audit } from "../access/audit.js";
-import { Guard } from "../access/guard.js";
-import { ProxyWatch } from "../access/proxy-watch.js";
-import { OpenPulls } from "../consumers/open-pulls.js";
-import type { HttpContext, NodeServices } from "../context.js";
-import { refuseUnread, refuseWaiting } from "../linger.js";
-import { problemOf } from "../problem.js";
-import { BodyReader } from "../request/body.js";
-import { Cors } from "../request/origins.js";
-import { UnknownParameters } from "../request/unknown-parameters.js";
-import { Warnings } from "../request/warnings.js";
-import { WriteTurns } from "../request/write-turns.js";
-import { ResponseBudget } from "../response-budget.js";
-import { EventStreams } from "../stream/streams.js";
-import { buildApp } from "./app.js";
-import { forwardedRequestServer } from "./forwarding.js";
-import { type HttpHandler, HttpListener, type HttpListenerOptions } from "./listener.js";
-import { Pipeline } from "./pipeline.js";
-import { isFromEdge, refuseUpgrade, type ServeMqtt, WebSockets } from "./websocket.js";
+import { isLoopback } from "../../../config/hosts.ts";
+import type { BufferBudget } from "../../buffer-budget.ts";
+import type { ProtocolServer } from "../../protocol-server.ts";
+import type { TransferQueue } from "../../transfer-queue.ts";
+import { ArrivalCheck } from "../access/arrival-check.ts";
+import { Audit } from "../access/audit.ts";
+import { Guard } from "../access/guard.ts";
+import { ProxyWatch } from "../access/proxy-watch.ts";
+import { OpenPulls } from "../consumers/open-pulls.ts";
+import type { HttpContext, NodeServices } from "../context.ts";
+import { refuseUnread, refuseWaiting } from "../linger.ts";
+import { problemOf } from "../problem.ts";
+import { BodyReader } from "../request/body.ts";
+import { Cors } from "../request/origins.ts";
+import { UnknownParameters } from "../request/unknown-parameters.ts";
+import { Warnings } from "../request/warnings.ts";
+import { WriteTurns } from "../request/write-turns.ts";
+import { ResponseBudget } from "../response-budget.ts";
+import { EventStreams } from "../stream/streams.ts";
+import { buildApp } from "./app.ts";
+import { forwardedRequestServer } from "./forwarding.ts";
+import { type HttpHandler, HttpListener, type HttpListenerOptions } from "./listener.ts";
+import { Pipeline } from "./pipeline.ts";
+import { isFromEdge, refuseUpgrade, type ServeMqtt, WebSockets } from "./websocket.ts";
 
-export type { ServeMqtt } from "./websocket.js";
+export type { ServeMqtt } from "./websocket.ts";
 
 export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | "waiting">, NodeServices {
   readonly httpHosts: readonly string[];

@@ -10,10 +10,10 @@
 import { createServer, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { RequestHead, WholeResponse } from "../request/request-head.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { RequestHead, WholeResponse } from "../request/request-head.ts";
 
 export interface WholePost {
   readonly url: string;

@@ -6,9 +6,9 @@
 import type { IncomingMessage } from "node:http";
 import { Duplex } from "node:stream";
 import { WebSocket, type WebSocketServer } from "ws";
-import type { ErrorCode } from "../../../base/errors.js";
-import type { LayeredStream } from "../../listen/channel.js";
-import { type FrameFault, WebSocketReader } from "./websocket-reader.js";
+import type { ErrorCode } from "../../../base/errors.ts";
+import type { LayeredStream } from "../../listen/channel.ts";
+import { type FrameFault, WebSocketReader } from "./websocket-reader.ts";
 
 /** The WebSocket close codes that the server uses (RFC 6455, 7.4.1). */
 export const CloseCode = {

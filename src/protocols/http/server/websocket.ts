@@ -7,16 +7,16 @@ import { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import WebSocket, { WebSocketServer } from "ws";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import { type Channel, channelOf } from "../../listen/channel.js";
-import { type HttpContext, originProblem } from "../context.js";
-import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
-import { pathOf } from "../request/topic-path.js";
-import type { Route } from "../routes/route.js";
-import type { Connections } from "./connections.js";
-import { acceptWebSocket, CloseCode, type WebSocketStreamOptions } from "./websocket-stream.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import { type Channel, channelOf } from "../../listen/channel.ts";
+import { type HttpContext, originProblem } from "../context.ts";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.ts";
+import { pathOf } from "../request/topic-path.ts";
+import type { Route } from "../routes/route.ts";
+import type { Connections } from "./connections.ts";
+import { acceptWebSocket, CloseCode, type WebSocketStreamOptions } from "./websocket-stream.ts";
 
 /** Serves MQTT on a byte stream from the client at `address`. Must handle the stream's errors and end it. */
 export type ServeMqtt = (stream: Duplex, address: string, channel: Channel) => void;

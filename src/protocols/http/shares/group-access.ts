@@ -1,12 +1,12 @@
 /** Finds the shared subscription that a request names. */
 import * as z from "zod";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import { nameOfGroup } from "../../../services/shares/group-status.js";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
-import { assertSupported } from "../access/changes.js";
-import type { HttpContext } from "../context.js";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { nameOfGroup } from "../../../services/shares/group-status.ts";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
+import { assertSupported } from "../access/changes.ts";
+import type { HttpContext } from "../context.ts";
 
 type Context = Pick<HttpContext, "broker">;
 export type GroupName = Pick<SharedGroupView, "share" | "filter">;

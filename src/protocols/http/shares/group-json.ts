@@ -1,10 +1,10 @@
 /** The JSON with which HTTP responses describe a shared subscription, which is also called a group. */
 import * as z from "zod";
-import { LISTED_MAX } from "../../../services/overview/clients/shares.js";
-import { READABLE_PARTS } from "../../../services/shares/group-status.js";
-import { SHARE_ORDERS } from "../../../state-machine/shared-subscriptions/commands.js";
-import { END_REASONS } from "../../../state-machine/shared-subscriptions/shared-group.js";
-import { timestamp } from "../message/envelope.js";
+import { LISTED_MAX } from "../../../services/overview/clients/shares.ts";
+import { READABLE_PARTS } from "../../../services/shares/group-status.ts";
+import { SHARE_ORDERS } from "../../../state-machine/shared-subscriptions/commands.ts";
+import { END_REASONS } from "../../../state-machine/shared-subscriptions/shared-group.ts";
+import { timestamp } from "../message/envelope.ts";
 
 const count = z.int().min(0);
 

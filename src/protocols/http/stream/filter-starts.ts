@@ -3,14 +3,14 @@
  * begins at the earliest of them, and omits a message until a filter that matches it has started.
  */
 import * as z from "zod";
-import type { Warn } from "../../../../common/units.js";
-import { TopicTrie } from "../../../base/topic-names/topic-trie.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { DeliveryBatch, type FilterTimeline } from "../../../topics/subscriber.js";
-import { findReplayStart, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
-import { caughtUp, isLost } from "../consistency.js";
-import type { HttpContext } from "../context.js";
-import { readCursor } from "./cursor.js";
+import type { Warn } from "../../../../common/units.ts";
+import { TopicTrie } from "../../../base/topic-names/topic-trie.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import { DeliveryBatch, type FilterTimeline } from "../../../topics/subscriber.ts";
+import { findReplayStart, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.ts";
+import { caughtUp, isLost } from "../consistency.ts";
+import type { HttpContext } from "../context.ts";
+import { readCursor } from "./cursor.ts";
 
 /** The maximum number of filter sets that one catch-up passes through. Each has to be built and indexed. */
 const STAGES_MAX = 8;

@@ -1,9 +1,9 @@
 /** Keeps a stream from starting before the `since` of its ticket. */
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { findReplayStart } from "../../replay-rules.js";
-import type { HttpContext } from "../context.js";
-import { removalOf } from "./removal.js";
-import { type StreamPlan, startingAfter } from "./stream-plan.js";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { findReplayStart } from "../../replay-rules.ts";
+import type { HttpContext } from "../context.ts";
+import { removalOf } from "./removal.ts";
+import { type StreamPlan, startingAfter } from "./stream-plan.ts";
 
 /** Returns whether the stream must not show a message with this timestamp, on the cluster's replicated clock. */
 export function isHidden(

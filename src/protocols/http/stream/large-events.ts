@@ -3,9 +3,9 @@
  * equal topic filters already share the bytes of live messages. This extends that to different filters and to
  * retained messages.
  */
-import { limits } from "../../../base/limits/limits.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { SharedBytes } from "./chunked.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { SharedBytes } from "./chunked.ts";
 
 interface Known {
   /**

@@ -4,8 +4,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
-import { Http2Probe, type LinkProbe, TcpProbe } from "../../../base/runtime/link-probe.js";
-import { Http2Response } from "../http2-exchange.js";
+import { Http2Probe, type LinkProbe, TcpProbe } from "../../../base/runtime/link-probe.ts";
+import { Http2Response } from "../http2-exchange.ts";
 
 export interface StreamOutlet {
   /**

@@ -9,11 +9,11 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2Session } from "node:http2";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { reconnectsByItself } from "../../../base/runtime/sse-clients.js";
-import { type Ends, findUnresponsivePeers } from "../../../base/runtime/tcp-table.js";
-import { Http2Response } from "../http2-exchange.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import { reconnectsByItself } from "../../../base/runtime/sse-clients.ts";
+import { type Ends, findUnresponsivePeers } from "../../../base/runtime/tcp-table.ts";
+import { Http2Response } from "../http2-exchange.ts";
 
 export interface WatchedStream {
   /**

@@ -3,8 +3,8 @@
  * stream runs until a message flagged as final, so its client could otherwise wait forever for one that no
  * longer exists.
  */
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
 
 /**
  * How many of the messages that an event stream should deliver have been deleted by retention. "all" is

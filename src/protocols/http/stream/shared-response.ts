@@ -2,11 +2,11 @@
  * One response that carries several event streams, because a browser opens only six HTTP/1.1 connections to a server.
  * An event named `stream` says to which of them the following events belong, and when one begins or ends.
  */
-import type { Identity } from "../../../base/access/model.js";
-import { chunkOf, type SharedBytes } from "./chunked.js";
-import type { StreamOutlet } from "./outlet.js";
-import { COMMENT, noticeEvent } from "./stream-formats.js";
-import type { OutputOwner, ResponseOutput, StreamHeaders, StreamOutput } from "./stream-output.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { chunkOf, type SharedBytes } from "./chunked.ts";
+import type { StreamOutlet } from "./outlet.ts";
+import { COMMENT, noticeEvent } from "./stream-formats.ts";
+import type { OutputOwner, ResponseOutput, StreamHeaders, StreamOutput } from "./stream-output.ts";
 
 /** What a stream would have got as a response of its own. */
 export interface PartResponse {

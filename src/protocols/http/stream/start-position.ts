@@ -1,13 +1,13 @@
 /** Resolves where a consumer or a shared subscription starts: `earliest`, `latest`, an event id or a time. */
 import type { ServerResponse } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import { SEEK_LATEST } from "../../../state-machine/command.js";
-import { filterSetOf } from "../../../topics/filter-set.js";
-import { findReplayStart, sinceOf, timeMsOf } from "../../replay-rules.js";
-import type { Warnings } from "../request/warnings.js";
-import { readCursor } from "./cursor.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { SEEK_LATEST } from "../../../state-machine/command.ts";
+import { filterSetOf } from "../../../topics/filter-set.ts";
+import { findReplayStart, sinceOf, timeMsOf } from "../../replay-rules.ts";
+import type { Warnings } from "../request/warnings.ts";
+import { readCursor } from "./cursor.ts";
 
 const START_RULE =
   '"earliest", "latest", the id of a message, or a time such as 1d (ago) or 2030-01-31T18:00:00Z';

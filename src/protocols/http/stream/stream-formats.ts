@@ -6,18 +6,18 @@
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
-import { limits } from "../../../base/limits/limits.js";
-import { isEventSource } from "../../../base/runtime/sse-clients.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { BatchEncoder } from "../../../topics/subscriber.js";
-import { asBuffer, envelopeJson } from "../message/envelope.js";
-import { isEventName, marksOf } from "../message/marks.js";
-import { BLANK_LINE, deletedLine, endLine, gapJson, gapLine } from "../message/ndjson.js";
-import { presenceUserField } from "../message/presence-user.js";
-import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.js";
-import { withEndToCome } from "./cursor.js";
-import { LargeEvents } from "./large-events.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isEventSource } from "../../../base/runtime/sse-clients.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { BatchEncoder } from "../../../topics/subscriber.ts";
+import { asBuffer, envelopeJson } from "../message/envelope.ts";
+import { isEventName, marksOf } from "../message/marks.ts";
+import { BLANK_LINE, deletedLine, endLine, gapJson, gapLine } from "../message/ndjson.ts";
+import { presenceUserField } from "../message/presence-user.ts";
+import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.ts";
+import { withEndToCome } from "./cursor.ts";
+import { LargeEvents } from "./large-events.ts";
 
 const CR = 13;
 const LF = 10;

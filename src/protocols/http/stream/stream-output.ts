@@ -3,10 +3,10 @@
  * written directly to the socket or HTTP/2 stream, so that clients with the same format can share the encoded bytes.
  */
 import type { ServerResponse } from "node:http";
-import { BufferAccount, type BufferBudget } from "../../buffer-budget.js";
-import { SendQueue } from "../../send-queue.js";
-import { framedText, type SharedBytes } from "./chunked.js";
-import type { StreamOutlet } from "./outlet.js";
+import { BufferAccount, type BufferBudget } from "../../buffer-budget.ts";
+import { SendQueue } from "../../send-queue.ts";
+import { framedText, type SharedBytes } from "./chunked.ts";
+import type { StreamOutlet } from "./outlet.ts";
 
 export type StreamHeaders = Readonly<Record<string, string>>;
 

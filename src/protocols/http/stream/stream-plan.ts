@@ -10,23 +10,23 @@
  * 5. `?from=earliest`.
  */
 import type { IncomingHttpHeaders } from "node:http";
-import type { Warn } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { PresenceRequest } from "../../../services/presences.js";
-import { type FilterSet, filterSetOf } from "../../../topics/filter-set.js";
-import { latestMsOf } from "../../latest-rules.js";
-import { presenceOf } from "../../presence-rules.js";
-import type { ReplayWindow } from "../../replay-rules.js";
-import { isLost } from "../consistency.js";
-import type { HttpContext } from "../context.js";
-import { preferredType } from "../request/accept.js";
-import { Query } from "../request/query.js";
-import { parseReplayQuery } from "../request/replay.js";
-import { topicFilterOf } from "../request/topic-path.js";
-import { type Cursor, readCursor } from "./cursor.js";
-import type { FilterStarts } from "./filter-starts.js";
+import type { Warn } from "../../../../common/units.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import type { PresenceRequest } from "../../../services/presences.ts";
+import { type FilterSet, filterSetOf } from "../../../topics/filter-set.ts";
+import { latestMsOf } from "../../latest-rules.ts";
+import { presenceOf } from "../../presence-rules.ts";
+import type { ReplayWindow } from "../../replay-rules.ts";
+import { isLost } from "../consistency.ts";
+import type { HttpContext } from "../context.ts";
+import { preferredType } from "../request/accept.ts";
+import { Query } from "../request/query.ts";
+import { parseReplayQuery } from "../request/replay.ts";
+import { topicFilterOf } from "../request/topic-path.ts";
+import { type Cursor, readCursor } from "./cursor.ts";
+import type { FilterStarts } from "./filter-starts.ts";
 import {
   EVENT_STREAM_TYPE,
   NDJSON_TYPE,
@@ -34,7 +34,7 @@ import {
   type StreamFormats,
   type StreamStyle,
   sseClientKindOf,
-} from "./stream-formats.js";
+} from "./stream-formats.ts";
 
 /**
  * The parts of an event stream request that need permissions: the topic filters that it reads, and the

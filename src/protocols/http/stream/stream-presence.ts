@@ -3,11 +3,11 @@
  * open. The client is registered before the stream opens, so that a failure can still be sent as an HTTP
  * error.
  */
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Hold, PresenceRequest, PresenceService } from "../../../services/presences.js";
-import { accessError } from "../access/requirement.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Hold, PresenceRequest, PresenceService } from "../../../services/presences.ts";
+import { accessError } from "../access/requirement.ts";
 
 export class StreamPresence {
   /**

@@ -5,26 +5,26 @@
  * stopped once the buffer has drained.
  */
 
-import type { Scheduler } from "../../../../common/scheduler.js";
-import type { CertificateId, Identity } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { LinkProbe } from "../../../base/runtime/link-probe.js";
-import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { ConnectionBacklog } from "../../../services/overview/statistics/lags.js";
-import type { Meter, Meters } from "../../../services/overview/statistics/meters.js";
-import type { WatchSink } from "../../../services/watches/watch.js";
-import type { WatchPage } from "../../../services/watches/watch-round.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
-import type { ClientView, ConnectedClient } from "../../protocol-server.js";
-import type { RetainedQueue } from "../../retained-queue.js";
-import { chunkOf, type SharedBytes } from "./chunked.js";
-import { withEndReached, withRetainedToCome } from "./cursor.js";
-import type { FilterStarts } from "./filter-starts.js";
-import type { Removal } from "./removal.js";
-import type { StreamEnd, StreamFormat } from "./stream-formats.js";
-import type { OutputOwner, StreamHeaders, StreamOutput } from "./stream-output.js";
-import { encodedPage } from "./watch-format.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import type { CertificateId, Identity } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { LinkProbe } from "../../../base/runtime/link-probe.ts";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.ts";
+import type { ConnectionBacklog } from "../../../services/overview/statistics/lags.ts";
+import type { Meter, Meters } from "../../../services/overview/statistics/meters.ts";
+import type { WatchSink } from "../../../services/watches/watch.ts";
+import type { WatchPage } from "../../../services/watches/watch-round.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.ts";
+import type { ClientView, ConnectedClient } from "../../protocol-server.ts";
+import type { RetainedQueue } from "../../retained-queue.ts";
+import { chunkOf, type SharedBytes } from "./chunked.ts";
+import { withEndReached, withRetainedToCome } from "./cursor.ts";
+import type { FilterStarts } from "./filter-starts.ts";
+import type { Removal } from "./removal.ts";
+import type { StreamEnd, StreamFormat } from "./stream-formats.ts";
+import type { OutputOwner, StreamHeaders, StreamOutput } from "./stream-output.ts";
+import { encodedPage } from "./watch-format.ts";
 
 const RETAINED_PAGE_MESSAGES = 256;
 

@@ -4,17 +4,17 @@
  */
 import { createHash } from "node:crypto";
 import type { ServerResponse } from "node:http";
-import { EMPTY } from "../../../../common/lists.js";
-import type { Identity } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import { givenBounds } from "../../../base/runtime/given-memory.js";
-import { streamPrefixOf } from "../../../services/overview/clients/node-clients.js";
-import { Watches } from "../../../services/watches/watches.js";
-import { fanoutShares } from "../../../topics/fanout-memory.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import type { Subscription } from "../../../topics/subscriber.js";
-import { BUFFERS_FULL, type BufferBudget } from "../../buffer-budget.js";
+import { EMPTY } from "../../../../common/lists.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import { givenBounds } from "../../../base/runtime/given-memory.ts";
+import { streamPrefixOf } from "../../../services/overview/clients/node-clients.ts";
+import { Watches } from "../../../services/watches/watches.ts";
+import { fanoutShares } from "../../../topics/fanout-memory.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import type { Subscription } from "../../../topics/subscriber.ts";
+import { BUFFERS_FULL, type BufferBudget } from "../../buffer-budget.ts";
 import {
   ConnectionLog,
   connectionLost,
@@ -22,24 +22,24 @@ import {
   type DisconnectReason,
   KICKED,
   STOPPING,
-} from "../../connection-log.js";
-import type { ConnectedClient } from "../../protocol-server.js";
-import { RetainedQueue } from "../../retained-queue.js";
+} from "../../connection-log.ts";
+import type { ConnectedClient } from "../../protocol-server.ts";
+import { RetainedQueue } from "../../retained-queue.ts";
 import {
   checkStreamQuota,
   readableFilters,
   reauthorizeFilters,
   reserveStreamQuota,
-} from "../access/stream-permissions.js";
-import type { HttpContext } from "../context.js";
-import { outletOf } from "./outlet.js";
-import { PresenceWatch, type WatchedStream } from "./presence-watch.js";
-import { removalOf } from "./removal.js";
-import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
-import type { StreamFormat } from "./stream-formats.js";
-import { ResponseOutput, type StreamHeaders, type StreamOutput } from "./stream-output.js";
-import type { StreamPlan } from "./stream-plan.js";
-import type { StreamPresence } from "./stream-presence.js";
+} from "../access/stream-permissions.ts";
+import type { HttpContext } from "../context.ts";
+import { outletOf } from "./outlet.ts";
+import { PresenceWatch, type WatchedStream } from "./presence-watch.ts";
+import { removalOf } from "./removal.ts";
+import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.ts";
+import type { StreamFormat } from "./stream-formats.ts";
+import { ResponseOutput, type StreamHeaders, type StreamOutput } from "./stream-output.ts";
+import type { StreamPlan } from "./stream-plan.ts";
+import type { StreamPresence } from "./stream-presence.ts";
 
 const REVOKED: DisconnectReason = {
   code: "not_authorized",

@@ -1,7 +1,7 @@
 /** Encodes the pages of a watch: its values as in any stream, and the events `reset`, `removed` and `ready`. */
-import type { WatchPage } from "../../../services/watches/watch-round.js";
-import { chunkOfParts, type SharedBytes } from "./chunked.js";
-import type { StreamFormat } from "./stream-formats.js";
+import type { WatchPage } from "../../../services/watches/watch-round.ts";
+import { chunkOfParts, type SharedBytes } from "./chunked.ts";
+import type { StreamFormat } from "./stream-formats.ts";
 
 type EncodedPage = SharedBytes & { readonly messages: number };
 

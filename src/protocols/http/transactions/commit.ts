@@ -1,9 +1,9 @@
 /** Submits a transaction for a route, and counts its messages in the publish metrics. */
 import type { FastifyReply } from "fastify";
-import type { Identity } from "../../../base/access/model.js";
-import type { TransactionCommand, Write } from "../../../state-machine/command.js";
-import type { Failed, Published } from "../../../state-machine/effects.js";
-import type { HttpContext } from "../context.js";
+import type { Identity } from "../../../base/access/model.ts";
+import type { TransactionCommand, Write } from "../../../state-machine/command.ts";
+import type { Failed, Published } from "../../../state-machine/effects.ts";
+import type { HttpContext } from "../context.ts";
 
 export function payloadBytesOf(writes: readonly Write[]): number {
   return writes.flatMap(({ messages }) => messages).reduce((bytes, { payload }) => bytes + payload.length, 0);

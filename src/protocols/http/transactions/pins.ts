@@ -4,15 +4,15 @@
  */
 
 import * as z from "zod";
-import type { Identity, Permission } from "../../../base/access/model.js";
-import { invalid } from "../../../base/errors.js";
-import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import type { Gate } from "../../../services/security/gate.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { accessError } from "../access/requirement.js";
-import { identityOf, submitted } from "../context.js";
-import { withinRate } from "../publish/publish-guard.js";
-import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "../routes/route.js";
+import type { Identity, Permission } from "../../../base/access/model.ts";
+import { invalid } from "../../../base/errors.ts";
+import { pinsTopicOf } from "../../../base/topic-names/topic-name.ts";
+import type { Gate } from "../../../services/security/gate.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { accessError } from "../access/requirement.ts";
+import { identityOf, submitted } from "../context.ts";
+import { withinRate } from "../publish/publish-guard.ts";
+import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "../routes/route.ts";
 
 const PINS_MAX = 100;
 const BYTES_MAX = 32 * 1024;

@@ -1,11 +1,11 @@
 /** Checks the replies in a transaction whose client may write nothing. */
-import type { Identity } from "../../../base/access/model.js";
-import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import { holdsRequest, requireReplyGrant } from "../../../services/requests/replies.js";
-import { writesAnything } from "../../../state-machine/requests/repliers.js";
-import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.js";
-import type { HttpContext } from "../context.js";
-import type { NamedJob, Parts } from "./transaction-body.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
+import { holdsRequest, requireReplyGrant } from "../../../services/requests/replies.ts";
+import { writesAnything } from "../../../state-machine/requests/repliers.ts";
+import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.ts";
+import type { HttpContext } from "../context.ts";
+import type { NamedJob, Parts } from "./transaction-body.ts";
 
 /**
  * Returns the parts to commit, or throws `not_authorized` if the client does not hold a request to which it

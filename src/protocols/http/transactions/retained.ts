@@ -3,48 +3,48 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { TransactionCommand } from "../../../state-machine/command.js";
-import type { Published } from "../../../state-machine/effects.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { PUBLISHER_HEADER, publisherJson } from "../../publisher-json.js";
-import { traceHeaderSchemas, withTrace } from "../../trace.js";
-import { versionIn } from "../../version-rules.js";
-import { admitToPublishers, publisherQuery } from "../access/publisher-permission.js";
-import { assertMet } from "../access/requirement.js";
-import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
-import { identityOf } from "../context.js";
-import { loadedPayloadHeaders } from "../message/bare-payload.js";
-import { asBuffer, envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { withMarks } from "../message/marks.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { TransactionCommand } from "../../../state-machine/command.ts";
+import type { Published } from "../../../state-machine/effects.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import { PUBLISHER_HEADER, publisherJson } from "../../publisher-json.ts";
+import { traceHeaderSchemas, withTrace } from "../../trace.ts";
+import { versionIn } from "../../version-rules.ts";
+import { admitToPublishers, publisherQuery } from "../access/publisher-permission.ts";
+import { assertMet } from "../access/requirement.ts";
+import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.ts";
+import { identityOf } from "../context.ts";
+import { loadedPayloadHeaders } from "../message/bare-payload.ts";
+import { asBuffer, envelopeJson, envelopeSchema } from "../message/envelope.ts";
+import { withMarks } from "../message/marks.ts";
 import {
   propertiesOf,
   propertyHeaderSchemas,
   propertyHeaders,
   responsePropertySchemas,
-} from "../message/properties.js";
-import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "../publish/conditions.js";
-import { withinRate } from "../publish/publish-guard.js";
-import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/publish-target.js";
+} from "../message/properties.ts";
+import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "../publish/conditions.ts";
+import { withinRate } from "../publish/publish-guard.ts";
+import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/publish-target.ts";
 import {
   checkedKey,
   digestOf,
   keyHeader,
   replayedHeader,
   storedIdempotencyKey,
-} from "../request/idempotency-key.js";
-import { exposing } from "../request/origins.js";
-import { topicNameOf, topicParams } from "../request/topic-path.js";
-import { JSON_TYPE } from "../routes/history-page.js";
-import { anyBytes, type Call, type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.js";
-import { topicNamed } from "../routes/topics.js";
-import { commitTransaction } from "./commit.js";
+} from "../request/idempotency-key.ts";
+import { exposing } from "../request/origins.ts";
+import { topicNameOf, topicParams } from "../request/topic-path.ts";
+import { JSON_TYPE } from "../routes/history-page.ts";
+import { anyBytes, type Call, type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.ts";
+import { topicNamed } from "../routes/topics.ts";
+import { commitTransaction } from "./commit.ts";
 
 const PATH = "/topics/:topic/retained";
 const PATCH_TYPE = "application/merge-patch+json";

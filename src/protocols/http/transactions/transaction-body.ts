@@ -5,29 +5,29 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Warn } from "../../../../common/units.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isReplyTopic, isStoredName } from "../../../base/topic-names/topic-name.js";
-import { parseReceipt, type Receipt } from "../../../services/consumers/receipt.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Warn } from "../../../../common/units.ts";
+import { invalid, JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isReplyTopic, isStoredName } from "../../../base/topic-names/topic-name.ts";
+import { parseReceipt, type Receipt } from "../../../services/consumers/receipt.ts";
 import {
   immediateWrite,
   type PublishCommand,
   type VersionCondition,
   type Write,
-} from "../../../state-machine/command.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { withTrace } from "../../trace.js";
-import { asksForAbsence, parseMessageVersion } from "../../version-rules.js";
-import { consumerParams } from "../consumers/consumer-access.js";
-import type { HttpContext } from "../context.js";
-import { envelopeSchema } from "../message/envelope.js";
-import { assertNoCondition } from "../message/properties.js";
-import { EXPIRES_SECONDS_MAX, publishQuery } from "../publish/publish-target.js";
-import { contentOfFields } from "../publish/records.js";
-import { type Delay, delayOf, delayQuery, toDelayCommand } from "../request/delay.js";
-import { assertWritable } from "../request/topic-path.js";
+} from "../../../state-machine/command.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { withTrace } from "../../trace.ts";
+import { asksForAbsence, parseMessageVersion } from "../../version-rules.ts";
+import { consumerParams } from "../consumers/consumer-access.ts";
+import type { HttpContext } from "../context.ts";
+import { envelopeSchema } from "../message/envelope.ts";
+import { assertNoCondition } from "../message/properties.ts";
+import { EXPIRES_SECONDS_MAX, publishQuery } from "../publish/publish-target.ts";
+import { contentOfFields } from "../publish/records.ts";
+import { type Delay, delayOf, delayQuery, toDelayCommand } from "../request/delay.ts";
+import { assertWritable } from "../request/topic-path.ts";
 
 const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() }).meta({ id: "Receipt" });
 

@@ -5,33 +5,33 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { HeldJob, TransactionCommand } from "../../../state-machine/command.js";
-import type { Failed, Published } from "../../../state-machine/effects.js";
-import { traceHeaderSchemas } from "../../trace.js";
-import { accessError, assertMet } from "../access/requirement.js";
-import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.js";
-import { type HttpContext, identityOf } from "../context.js";
-import { eventId, offset, timestamp } from "../message/envelope.js";
-import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.js";
-import { checkDelayed } from "../publish/delay-checks.js";
-import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.js";
-import { delayedResponse, scheduleJson } from "../request/delay.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { HeldJob, TransactionCommand } from "../../../state-machine/command.ts";
+import type { Failed, Published } from "../../../state-machine/effects.ts";
+import { traceHeaderSchemas } from "../../trace.ts";
+import { accessError, assertMet } from "../access/requirement.ts";
+import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.ts";
+import { type HttpContext, identityOf } from "../context.ts";
+import { eventId, offset, timestamp } from "../message/envelope.ts";
+import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.ts";
+import { checkDelayed } from "../publish/delay-checks.ts";
+import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.ts";
+import { delayedResponse, scheduleJson } from "../request/delay.ts";
 import {
   checkedKey,
   digestOf,
   keyHeader,
   replayedHeader,
   storedIdempotencyKey,
-} from "../request/idempotency-key.js";
-import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.js";
-import { commitTransaction, payloadBytesOf } from "./commit.js";
-import { withCheckedReplies } from "./replies.js";
-import { type NamedJob, type Parts, partsOf, tooManyParts, transactionSchema } from "./transaction-body.js";
+} from "../request/idempotency-key.ts";
+import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.ts";
+import { commitTransaction, payloadBytesOf } from "./commit.ts";
+import { withCheckedReplies } from "./replies.ts";
+import { type NamedJob, type Parts, partsOf, tooManyParts, transactionSchema } from "./transaction-body.ts";
 
 const committed = z
   .object({

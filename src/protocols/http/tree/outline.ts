@@ -2,8 +2,8 @@
  * Turns a partly expanded topic tree into numbered rows, so that it can be displayed page by page. Finding a
  * row visits only the expanded branches, not every row above it, so a later page is as cheap as the first.
  */
-import { firstIndex } from "../../../../common/search.js";
-import type { TopicTreeEntry, TreeSelection } from "./selection.js";
+import { firstIndex } from "../../../../common/search.ts";
+import type { TopicTreeEntry, TreeSelection } from "./selection.ts";
 
 export interface Row extends TopicTreeEntry {
   /**

@@ -2,13 +2,13 @@
 
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
-import { flattenJsonFields } from "../../../../common/fields.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { isCacheable } from "../../../base/topic-names/topic-name.js";
-import type { TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { asBuffer } from "../message/envelope.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
+import { flattenJsonFields } from "../../../../common/fields.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { isCacheable } from "../../../base/topic-names/topic-name.ts";
+import type { TopicView } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { asBuffer } from "../message/envelope.ts";
 
 const PAYLOAD_BYTES_MAX = 4_096;
 const FIELDS_MAX = 6;

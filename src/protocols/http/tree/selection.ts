@@ -2,9 +2,9 @@
  * Presents a list of topics, sorted by name, as a tree. The topics under a branch are adjacent in the list,
  * so two binary searches count them and no tree structure has to be stored or maintained.
  */
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { firstIndex, firstIndexFrom } from "../../../../common/search.js";
-import type { ListedTopic } from "../../../replica/broker.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { firstIndex, firstIndexFrom } from "../../../../common/search.ts";
+import type { ListedTopic } from "../../../replica/broker.ts";
 
 /**
  * How many topics' message counts are summed before checking whether to yield to the event loop. Checking

@@ -3,19 +3,19 @@
  * later requests.
  */
 import { LRUCache } from "lru-cache";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Permissions } from "../../../base/access/permissions.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { candidatesFor } from "../../../base/topic-names/filter-candidates.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import { candidatesFor } from "../../../base/topic-names/filter-candidates.ts";
 import {
   filterMatches,
   isTopicFilter,
   isWildcard,
   PINS_PREFIX,
   stemsOf,
-} from "../../../base/topic-names/topic-name.js";
-import type { ListedTopic, NodeBroker } from "../../../replica/broker.js";
-import { rangeOf, TreeSelection } from "./selection.js";
+} from "../../../base/topic-names/topic-name.ts";
+import type { ListedTopic, NodeBroker } from "../../../replica/broker.ts";
+import { rangeOf, TreeSelection } from "./selection.ts";
 
 const CACHED_MAX = 8;
 /**

@@ -3,10 +3,10 @@
  * response such as PINGRESP would otherwise wait a long time behind them. The limit starts small, grows while
  * acknowledgements come quickly, and shrinks when they do not.
  */
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { Pump } from "./context.js";
-import type { ExchangeTable } from "./exchange-table.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { Pump } from "./context.ts";
+import type { ExchangeTable } from "./exchange-table.ts";
 
 /**
  * A message whose acknowledgement is timed to measure the network's speed. Only one message is timed at once,

@@ -2,21 +2,21 @@
  * The inputs of message delivery: the components that all clients of an MQTT server share, and the options of
  * one connection.
  */
-import type { Permissions } from "../../../base/access/permissions.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { givenBounds } from "../../../base/runtime/given-memory.js";
-import type { ProbedSocket } from "../../../base/runtime/link-probe.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { PACKET_IDS } from "./packet-id.js";
-import { ProgressGatherer } from "./progress-gatherer.js";
-import { PublishEncoder } from "./publish-encoder.js";
-import type { PublisherStamps } from "./publisher-stamps.js";
-import { VersionedEncoder } from "./stamp.js";
-import type { AliasQuota } from "./topic-aliases.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { givenBounds } from "../../../base/runtime/given-memory.ts";
+import type { ProbedSocket } from "../../../base/runtime/link-probe.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { PACKET_IDS } from "./packet-id.ts";
+import { ProgressGatherer } from "./progress-gatherer.ts";
+import { PublishEncoder } from "./publish-encoder.ts";
+import type { PublisherStamps } from "./publisher-stamps.ts";
+import { VersionedEncoder } from "./stamp.ts";
+import type { AliasQuota } from "./topic-aliases.ts";
 
 export interface DeliveryContextOptions {
   readonly broker: NodeBroker;

@@ -30,21 +30,21 @@
  * non-shared subscription, because its PUBREL is due even if the message has been removed.
  */
 
-import type { ConnectionBacklog } from "../../../services/overview/statistics/lags.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import type { SharedItem } from "../../../state-machine/effects.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { editsSince } from "../../../state-machine/sessions/subscription-table.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import { currentSession, type DeliveryOptions } from "./context.js";
-import { Exchanges } from "./exchanges.js";
-import { LatestSource, type LocalSubscription } from "./latest-source.js";
-import { type LiveOwner, LiveSource } from "./live-source.js";
-import { Outbox, type OutboxOwner } from "./outbox.js";
-import { type RequestedHistory, type RetainedOwner, RetainedSource } from "./retained-source.js";
-import { Sender } from "./sender.js";
-import { SharedSource } from "./shared-source.js";
+import type { ConnectionBacklog } from "../../../services/overview/statistics/lags.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import type { SharedItem } from "../../../state-machine/effects.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { editsSince } from "../../../state-machine/sessions/subscription-table.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import { currentSession, type DeliveryOptions } from "./context.ts";
+import { Exchanges } from "./exchanges.ts";
+import { LatestSource, type LocalSubscription } from "./latest-source.ts";
+import { type LiveOwner, LiveSource } from "./live-source.ts";
+import { Outbox, type OutboxOwner } from "./outbox.ts";
+import { type RequestedHistory, type RetainedOwner, RetainedSource } from "./retained-source.ts";
+import { Sender } from "./sender.ts";
+import { SharedSource } from "./shared-source.ts";
 
 /** Sentinel stream positions: `NEVER` is above every real position, and `NONE` is below. */
 const NEVER = Number.POSITIVE_INFINITY;

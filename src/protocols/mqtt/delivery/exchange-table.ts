@@ -5,8 +5,8 @@
  * allocates nothing. Collisions are rare, because the identifiers in use are close together. A colliding
  * message goes into a separate map, `#overflow`.
  */
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { OpenExchange } from "../../../state-machine/command.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { OpenExchange } from "../../../state-machine/command.ts";
 
 /**
  * Each outgoing message has a `source` id that says why the client receives it. This value means that it

@@ -3,16 +3,16 @@
  * packet identifiers and tracks which acknowledgement each one awaits.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { OpenExchange } from "../../../state-machine/command.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { PacketRefused } from "../packets/refusal.js";
-import type { DeliveryOptions, Pump } from "./context.js";
-import { type ExchangeTable, LIVE, Stage } from "./exchange-table.js";
-import type { Outbox } from "./outbox.js";
-import { packetIdOf } from "./packet-id.js";
-import type { SourceProgress } from "./progress.js";
-import { Reporter } from "./reporter.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { OpenExchange } from "../../../state-machine/command.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { PacketRefused } from "../packets/refusal.ts";
+import type { DeliveryOptions, Pump } from "./context.ts";
+import { type ExchangeTable, LIVE, Stage } from "./exchange-table.ts";
+import type { Outbox } from "./outbox.ts";
+import { packetIdOf } from "./packet-id.ts";
+import type { SourceProgress } from "./progress.ts";
+import { Reporter } from "./reporter.ts";
 
 /** Reason codes from this value up are failures (MQTT 5.0, 2.4). */
 const FAILURE_MIN = 0x80;

@@ -2,10 +2,10 @@
  * Follows a client's topic filters through the stream. Moving to another position looks only at the filters that
  * were added or removed in between, so the cost does not depend on how many the client has.
  */
-import { firstIndex } from "../../../../common/search.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
-import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js";
-import { boundaries, filtersAbove, rangeAbove, type SubscriptionRange } from "./subscription-ranges.js";
+import { firstIndex } from "../../../../common/search.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
+import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.ts";
+import { boundaries, filtersAbove, rangeAbove, type SubscriptionRange } from "./subscription-ranges.ts";
 
 /** The subscriptions of a client. */
 export interface RangeSource {

@@ -3,16 +3,16 @@
  * with the connection, so nothing about them is replicated. The filters with the same interval share one
  * cursor, which is independent of the client's other subscriptions.
  */
-import { type LinkProbe, TcpProbe } from "../../../base/runtime/link-probe.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { DeliveryBatch, type SubscriberSink, type Subscription } from "../../../topics/subscriber.js";
-import type { DeliveryOptions } from "./context.js";
-import type { LiveSource } from "./live-source.js";
-import { reportGap } from "./lost.js";
-import type { Sender } from "./sender.js";
-import { filterSequenceOf, type SubscriptionRange } from "./subscription-ranges.js";
+import { type LinkProbe, TcpProbe } from "../../../base/runtime/link-probe.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import { DeliveryBatch, type SubscriberSink, type Subscription } from "../../../topics/subscriber.ts";
+import type { DeliveryOptions } from "./context.ts";
+import type { LiveSource } from "./live-source.ts";
+import { reportGap } from "./lost.ts";
+import type { Sender } from "./sender.ts";
+import { filterSequenceOf, type SubscriptionRange } from "./subscription-ranges.ts";
 
 /** A subscription that ends with its connection. */
 export interface LocalSubscription extends SubscriptionOptions {

@@ -3,24 +3,24 @@
  * client has fallen behind. For a persistent session, each message is matched against the filters that the
  * session had when it was published. Other sessions use their connection's filters.
  */
-import { gapBetween } from "../../../state-machine/drops.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { deliverAlike } from "../../../topics/filter.js";
-import { type Filter, FilterSet } from "../../../topics/filter-set.js";
+import { gapBetween } from "../../../state-machine/drops.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { deliverAlike } from "../../../topics/filter.ts";
+import { type Filter, FilterSet } from "../../../topics/filter-set.ts";
 import type {
   DeliveryBatch,
   FilterTimeline,
   SubscribeRequest,
   SubscriberSink,
   Subscription,
-} from "../../../topics/subscriber.js";
-import type { DeliveryOptions } from "./context.js";
-import { LIVE } from "./exchange-table.js";
-import { FilterCursor, type RangeSource } from "./filter-cursor.js";
-import { reportGap } from "./lost.js";
-import { SourceProgress } from "./progress.js";
-import type { DeliveryOffer, Sender } from "./sender.js";
+} from "../../../topics/subscriber.ts";
+import type { DeliveryOptions } from "./context.ts";
+import { LIVE } from "./exchange-table.ts";
+import { FilterCursor, type RangeSource } from "./filter-cursor.ts";
+import { reportGap } from "./lost.ts";
+import { SourceProgress } from "./progress.ts";
+import type { DeliveryOffer, Sender } from "./sender.ts";
 import {
   boundaries,
   currentFilters,
@@ -30,7 +30,7 @@ import {
   rangeOf,
   removedThrough,
   type SubscriptionRange,
-} from "./subscription-ranges.js";
+} from "./subscription-ranges.ts";
 
 /**
  * The callbacks through which `LiveSource`, which sends a client's ordinary messages, asks how far it may

@@ -1,9 +1,9 @@
 /** Counts the messages that retention removed before they were delivered to a session. */
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.js";
-import type { DeliveryOptions } from "./context.js";
-import { currentFilters } from "./subscription-ranges.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.ts";
+import type { DeliveryOptions } from "./context.ts";
+import { currentFilters } from "./subscription-ranges.ts";
 
 /** Counts and logs the messages that retention removed before a connected client received them. */
 export function reportGap({ context, clientId }: DeliveryOptions, after: number, resumedAt: number): void {

@@ -6,21 +6,21 @@
  * - It is an extra copy of a message for another matching subscription, and flow control blocks it.
  */
 
-import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Match } from "../../../topics/filter-set.js";
-import type { DeliveryBatch } from "../../../topics/subscriber.js";
-import { encodeAck } from "../packets/acknowledgement.js";
-import { PacketType } from "../packets/protocol.js";
-import { Reason } from "../packets/reason-codes.js";
-import { CongestionWindow, needsCongestionWindow } from "./congestion-window.js";
-import type { DeliveryOptions, Pump } from "./context.js";
-import { ExchangeTable } from "./exchange-table.js";
-import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } from "./publish-encoder.js";
-import { markDuplicate } from "./publish-packet.js";
-import { StreamWindow } from "./stream-window.js";
-import { TopicAliases } from "./topic-aliases.js";
+import { append, dropFirst, EMPTY } from "../../../../common/lists.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Match } from "../../../topics/filter-set.ts";
+import type { DeliveryBatch } from "../../../topics/subscriber.ts";
+import { encodeAck } from "../packets/acknowledgement.ts";
+import { PacketType } from "../packets/protocol.ts";
+import { Reason } from "../packets/reason-codes.ts";
+import { CongestionWindow, needsCongestionWindow } from "./congestion-window.ts";
+import type { DeliveryOptions, Pump } from "./context.ts";
+import { ExchangeTable } from "./exchange-table.ts";
+import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } from "./publish-encoder.ts";
+import { markDuplicate } from "./publish-packet.ts";
+import { StreamWindow } from "./stream-window.ts";
+import { TopicAliases } from "./topic-aliases.ts";
 
 /** The first byte of PUBREL, including its required flags (MQTT 5.0, 3.6). */
 const PUBREL = 0x62;

@@ -1,5 +1,5 @@
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { FilterSet } from "../../../topics/filter-set.ts";
 
 /**
  * The list of retained messages to send for one SUBSCRIBE, oldest first. It holds each message's topic and

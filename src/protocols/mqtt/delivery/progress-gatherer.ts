@@ -8,10 +8,10 @@
  *   that both take one disk write.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { SessionProgress } from "../../../state-machine/command.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { SessionProgress } from "../../../state-machine/command.ts";
 
 /**
  * A client connection, as seen by the code that collects acknowledgements and commits them to the cluster.

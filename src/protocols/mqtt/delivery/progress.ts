@@ -10,14 +10,14 @@
  * - `committed`: the replicated state records every message up to here as acknowledged or in flight.
  */
 
-import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
-import { type Drop, type DropReason, withDrop } from "../../../state-machine/drops.js";
-import type { Refusal } from "../../../state-machine/sessions/commands.js";
-import type { DeliveryState } from "../../../state-machine/sessions/session-view.js";
-import { LIVE } from "./exchange-table.js";
-import type { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
+import { append, dropFirst, EMPTY } from "../../../../common/lists.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { OpenExchange, SessionProgress } from "../../../state-machine/command.ts";
+import { type Drop, type DropReason, withDrop } from "../../../state-machine/drops.ts";
+import type { Refusal } from "../../../state-machine/sessions/commands.ts";
+import type { DeliveryState } from "../../../state-machine/sessions/session-view.ts";
+import { LIVE } from "./exchange-table.ts";
+import type { SharedSubscriptionWindows } from "./shared-subscription-windows.ts";
 
 /**
  * The delivery state of a sequence of messages that a client receives in publish order. Thanks to that order,

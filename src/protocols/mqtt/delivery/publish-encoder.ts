@@ -3,12 +3,12 @@
  * MQTT version. They can share the bytes even at QoS 1 and 2, because a packet identifier is computed from
  * the message's stream position.
  */
-import { append, EMPTY } from "../../../../common/lists.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { FilterSet, Match } from "../../../topics/filter-set.js";
-import type { BatchEncoder } from "../../../topics/subscriber.js";
-import { PACKET_IDS, packetIdOf } from "./packet-id.js";
-import { type AliasUse, PublishPacketWriter } from "./publish-packet.js";
+import { append, EMPTY } from "../../../../common/lists.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { FilterSet, Match } from "../../../topics/filter-set.ts";
+import type { BatchEncoder } from "../../../topics/subscriber.ts";
+import { PACKET_IDS, packetIdOf } from "./packet-id.ts";
+import { type AliasUse, PublishPacketWriter } from "./publish-packet.ts";
 
 /** A message of an encoded batch that is sent at QoS 1 or 2. */
 interface EncodedExchange {

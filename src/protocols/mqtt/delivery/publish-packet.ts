@@ -2,8 +2,8 @@
  * Encodes one PUBLISH (MQTT 3.1.1 and 5.0, 3.3). Its length is computed first, so that a whole batch fits
  * into one buffer.
  */
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Match } from "../../../topics/filter-set.js";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Match } from "../../../topics/filter-set.ts";
 
 const PUBLISH = 0x30;
 const DUP = 0x08;

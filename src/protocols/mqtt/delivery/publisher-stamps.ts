@@ -4,16 +4,16 @@
  * The client's current subscriptions decide, not those under which a message was queued. Otherwise an older
  * message could still carry a property of that name that its publisher wrote.
  */
-import type { Permissions } from "../../../base/access/permissions.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { copyMessage, type StoredMessage } from "../../../state-machine/message.js";
-import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import type { BatchEncoder, DeliveryBatch } from "../../../topics/subscriber.js";
-import { publisherJson } from "../../publisher-json.js";
-import { ownNameOf } from "../../version-rules.js";
-import type { EncodedPublishes, PublishEncoder } from "./publish-encoder.js";
-import { pair, withStamp } from "./stamp.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import { copyMessage, type StoredMessage } from "../../../state-machine/message.ts";
+import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import type { BatchEncoder, DeliveryBatch } from "../../../topics/subscriber.ts";
+import { publisherJson } from "../../publisher-json.ts";
+import { ownNameOf } from "../../version-rules.ts";
+import type { EncodedPublishes, PublishEncoder } from "./publish-encoder.ts";
+import { pair, withStamp } from "./stamp.ts";
 
 type Encoder = BatchEncoder<EncodedPublishes>;
 

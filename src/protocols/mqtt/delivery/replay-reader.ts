@@ -3,12 +3,12 @@
  * fallen behind: messages are read from the store no faster than the client receives them. Delivering newly
  * published messages to other clients has priority.
  */
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
-import type { DeliveryOptions } from "./context.js";
-import { reportGap } from "./lost.js";
-import type { Outbox } from "./outbox.js";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.ts";
+import type { DeliveryOptions } from "./context.ts";
+import { reportGap } from "./lost.ts";
+import type { Outbox } from "./outbox.ts";
 
 export interface ReplayRange {
   readonly filters: FilterSet;

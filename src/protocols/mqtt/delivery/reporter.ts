@@ -5,16 +5,16 @@
  * - Sending PUBREL waits until the PUBREC is committed.
  * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
-import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
-import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.js";
-import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
-import { LIVE, Stage } from "./exchange-table.js";
-import type { Outbox } from "./outbox.js";
-import { SourceProgress } from "./progress.js";
-import type { ProgressReporter } from "./progress-gatherer.js";
-import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
+import { append, dropFirst, EMPTY } from "../../../../common/lists.ts";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { OpenExchange, SessionProgress } from "../../../state-machine/command.ts";
+import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.ts";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.ts";
+import { LIVE, Stage } from "./exchange-table.ts";
+import type { Outbox } from "./outbox.ts";
+import { SourceProgress } from "./progress.ts";
+import type { ProgressReporter } from "./progress-gatherer.ts";
+import { SharedSubscriptionWindows } from "./shared-subscription-windows.ts";
 
 type OpenBySource = ReadonlyMap<number, readonly OpenExchange[]>;
 

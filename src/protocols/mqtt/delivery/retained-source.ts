@@ -9,26 +9,26 @@
  * tells the node what to retransmit.
  */
 
-import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { firstIndex } from "../../../../common/search.js";
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../base/errors.js";
-import { limits, passBytesOf } from "../../../base/limits/limits.js";
-import { isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { clientNumberOf } from "../../../state-machine/effects.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { passOf } from "../../../state-machine/sessions/delivery-progress.js";
-import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
-import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
-import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
-import type { LiveSource } from "./live-source.js";
-import { PassPlan } from "./pass-plan.js";
-import { SourceProgress } from "./progress.js";
-import { deliveryQosOf } from "./publish-packet.js";
-import { ReplayReader } from "./replay-reader.js";
-import type { DeliveryOffer, Sender } from "./sender.js";
-import { stamped } from "./stamp.js";
-import { NO_FILTERS } from "./subscription-ranges.js";
+import { append, dropFirst, EMPTY } from "../../../../common/lists.ts";
+import { firstIndex } from "../../../../common/search.ts";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../base/errors.ts";
+import { limits, passBytesOf } from "../../../base/limits/limits.ts";
+import { isWildcard } from "../../../base/topic-names/topic-name.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import { clientNumberOf } from "../../../state-machine/effects.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { passOf } from "../../../state-machine/sessions/delivery-progress.ts";
+import type { RetainedPass } from "../../../state-machine/sessions/session-view.ts";
+import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.ts";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.ts";
+import type { LiveSource } from "./live-source.ts";
+import { PassPlan } from "./pass-plan.ts";
+import { SourceProgress } from "./progress.ts";
+import { deliveryQosOf } from "./publish-packet.ts";
+import { ReplayReader } from "./replay-reader.ts";
+import type { DeliveryOffer, Sender } from "./sender.ts";
+import { stamped } from "./stamp.ts";
+import { NO_FILTERS } from "./subscription-ranges.ts";
 
 /**
  * The history that one SUBSCRIBE requested: the stored messages above the position `after` that match

@@ -6,22 +6,22 @@
  * a delivery in its in-flight table first. After a reconnect, the recorded messages are resent whatever their expiry,
  * and the others are known to be unsent.
  */
-import type { Permissions } from "../../../base/access/permissions.js";
-import { limits } from "../../../base/limits/limits.js";
-import { RECORDED_EXPIRING_SINCE } from "../../../state-machine/cluster-version.js";
-import type { OpenExchange } from "../../../state-machine/command.js";
-import type { DropReason } from "../../../state-machine/drops.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { partsOf } from "../../../topics/filter.js";
-import type { FilterSet, Match } from "../../../topics/filter-set.js";
-import type { DeliveryBatch } from "../../../topics/subscriber.js";
-import type { DeliveryOptions } from "./context.js";
-import { LIVE } from "./exchange-table.js";
-import type { Exchanges } from "./exchanges.js";
-import type { Outbox } from "./outbox.js";
-import type { SourceProgress } from "./progress.js";
-import { isExpired } from "./publish-encoder.js";
-import { deliveryQosOf } from "./publish-packet.js";
+import type { Permissions } from "../../../base/access/permissions.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { RECORDED_EXPIRING_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { OpenExchange } from "../../../state-machine/command.ts";
+import type { DropReason } from "../../../state-machine/drops.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { partsOf } from "../../../topics/filter.ts";
+import type { FilterSet, Match } from "../../../topics/filter-set.ts";
+import type { DeliveryBatch } from "../../../topics/subscriber.ts";
+import type { DeliveryOptions } from "./context.ts";
+import { LIVE } from "./exchange-table.ts";
+import type { Exchanges } from "./exchanges.ts";
+import type { Outbox } from "./outbox.ts";
+import type { SourceProgress } from "./progress.ts";
+import { isExpired } from "./publish-encoder.ts";
+import { deliveryQosOf } from "./publish-packet.ts";
 
 /**
  * A message that is next in line for a client, with what `Sender` needs to decide whether to send, skip or

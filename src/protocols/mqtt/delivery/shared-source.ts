@@ -4,19 +4,19 @@
  * round-robin: each sends as many messages as flow control allows, and then moves to the end of the queue. A
  * subscription that could send nothing keeps its place.
  */
-import { limits } from "../../../base/limits/limits.js";
-import { DEAD_PREFIX } from "../../../base/topic-names/topic-name.js";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
-import { originalOf } from "../../../state-machine/dead-letters/letter-format.js";
-import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
-import type { SubscriptionEdit } from "../../../state-machine/sessions/subscription-table.js";
-import type { Match } from "../../../topics/filter-set.js";
-import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
-import type { LiveSource } from "./live-source.js";
-import type { DeliveryOffer, Sender } from "./sender.js";
-import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./shared-subscription-windows.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { DEAD_PREFIX } from "../../../base/topic-names/topic-name.ts";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { originalOf } from "../../../state-machine/dead-letters/letter-format.ts";
+import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.ts";
+import type { SubscriptionEdit } from "../../../state-machine/sessions/subscription-table.ts";
+import type { Match } from "../../../topics/filter-set.ts";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.ts";
+import type { LiveSource } from "./live-source.ts";
+import type { DeliveryOffer, Sender } from "./sender.ts";
+import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./shared-subscription-windows.ts";
 
 type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 

@@ -10,12 +10,12 @@
  * When a client leaves a shared subscription, its unsent messages are reassigned.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
-import type { SharedMembership } from "../../../state-machine/sessions/session-view.js";
-import { currentSession, type DeliveryOptions } from "./context.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
+import type { OpenExchange, SessionProgress } from "../../../state-machine/command.ts";
+import type { SharedMembership } from "../../../state-machine/sessions/session-view.ts";
+import { currentSession, type DeliveryOptions } from "./context.ts";
 
 /** The most messages that are in flight to a client, and the usual limit on its window. */
 const SIZE_MAX = limits.sharedOutstandingMax;

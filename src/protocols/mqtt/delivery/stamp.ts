@@ -3,13 +3,13 @@
  * and the version of a retained message.
  */
 
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { copyMessage } from "../../../state-machine/message.js";
-import type { FilterSet, Match } from "../../../topics/filter-set.js";
-import { Property } from "../packets/properties.js";
-import { type EncodedPublishes, PublishEncoder } from "./publish-encoder.js";
-import type { AliasUse } from "./publish-packet.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { copyMessage } from "../../../state-machine/message.ts";
+import type { FilterSet, Match } from "../../../topics/filter-set.ts";
+import { Property } from "../packets/properties.ts";
+import { type EncodedPublishes, PublishEncoder } from "./publish-encoder.ts";
+import type { AliasUse } from "./publish-packet.ts";
 
 export const VERSION_PROPERTY = "jangada-version";
 

@@ -3,8 +3,8 @@
  * QoS 0, which has no acknowledgements to time. A slow client gets a small queue, so that responses such as
  * PINGRESP do not wait long. A fast client gets a large one, which needs fewer writes.
  */
-import { limits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
 
 export class StreamWindow {
   readonly #clock: Clock;

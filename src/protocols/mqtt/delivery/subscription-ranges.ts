@@ -2,13 +2,13 @@
  * Works out which topic filters apply to each part of a persistent session's backlog. A subscription covers
  * only the messages published between its SUBSCRIBE and its UNSUBSCRIBE.
  */
-import { keptBytesOf } from "../../../base/limits/limits.js";
-import { givenBounds } from "../../../base/runtime/given-memory.js";
-import type { SessionSubscription } from "../../../state-machine/sessions/session-view.js";
-import { BoundedCaches } from "../../../topics/bounded-caches.js";
-import { fanoutShares } from "../../../topics/fanout-memory.js";
-import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.js";
-import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js";
+import { keptBytesOf } from "../../../base/limits/limits.ts";
+import { givenBounds } from "../../../base/runtime/given-memory.ts";
+import type { SessionSubscription } from "../../../state-machine/sessions/session-view.ts";
+import { BoundedCaches } from "../../../topics/bounded-caches.ts";
+import { fanoutShares } from "../../../topics/fanout-memory.ts";
+import { type Filter, FilterSet, LARGE_SET_MIN } from "../../../topics/filter-set.ts";
+import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.ts";
 
 /**
  * A subscription and the messages that it covers: those after the stream position `since`, up to and

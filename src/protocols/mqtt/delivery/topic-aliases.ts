@@ -1,6 +1,6 @@
 /** The topic aliases that the server defines for its clients (MQTT 5.0, 3.3.2.3.4). */
-import { limits } from "../../../base/limits/limits.js";
-import type { AliasUse } from "./publish-packet.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { AliasUse } from "./publish-packet.ts";
 
 /** The number of further aliases that all clients together may get. Beyond it, topic names are sent in full. */
 export interface AliasQuota {

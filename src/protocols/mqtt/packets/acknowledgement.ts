@@ -3,11 +3,11 @@
  * to 3.7).
  */
 
-import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { PacketWriter } from "./packet-writer.js";
-import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel, uint16At } from "./protocol.js";
-import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
+import { FieldReader, malformed, protocolError } from "./field-reader.ts";
+import { PacketWriter } from "./packet-writer.ts";
+import { PROPERTIES_OF, Property, readProperties } from "./properties.ts";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel, uint16At } from "./protocol.ts";
+import { ALLOWED_REASONS, Reason } from "./reason-codes.ts";
 
 export type AckType =
   typeof PacketType.Puback | typeof PacketType.Pubrec | typeof PacketType.Pubrel | typeof PacketType.Pubcomp;

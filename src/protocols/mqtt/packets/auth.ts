@@ -1,9 +1,9 @@
 /** Decodes and encodes AUTH packets (MQTT 5.0, 3.15), with which a client renews its token. */
-import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { PacketWriter } from "./packet-writer.js";
-import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
-import { PacketType } from "./protocol.js";
-import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
+import { FieldReader, malformed, protocolError } from "./field-reader.ts";
+import { PacketWriter } from "./packet-writer.ts";
+import { PROPERTIES_OF, Property, readProperties } from "./properties.ts";
+import { PacketType } from "./protocol.ts";
+import { ALLOWED_REASONS, Reason } from "./reason-codes.ts";
 
 /** The only Authentication Method. Its Authentication Data is a JWT, or a token that a login service accepts. */
 export const TOKEN_METHOD = "token";

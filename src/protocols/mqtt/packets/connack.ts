@@ -1,10 +1,10 @@
 /** Encodes CONNACK (MQTT 3.1.1 and 5.0, 3.2). */
 
-import { PacketWriter } from "./packet-writer.js";
-import { Property } from "./properties.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
-import { Reason } from "./reason-codes.js";
-import { allowedReason, returnCodeOf } from "./refusal.js";
+import { PacketWriter } from "./packet-writer.ts";
+import { Property } from "./properties.ts";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.ts";
+import { Reason } from "./reason-codes.ts";
+import { allowedReason, returnCodeOf } from "./refusal.ts";
 
 /**
  * The fields of a CONNACK packet. An omitted property has its default value (MQTT 5.0, 3.2.2.3). MQTT 3.1.1

@@ -1,11 +1,11 @@
 /** Decodes CONNECT (MQTT 3.1, 3.1.1 and 5.0; section 3.1 of each). */
 
 import { isUtf8 } from "node:buffer";
-import { limits } from "../../../base/limits/limits.js";
-import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
-import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
-import { tokenOf } from "./auth.js";
-import { FieldReader, malformed, protocolError } from "./field-reader.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.ts";
+import { tokenOf } from "./auth.ts";
+import { FieldReader, malformed, protocolError } from "./field-reader.ts";
 import {
   hasFormatError,
   NO_PACKET_PROPERTIES,
@@ -13,10 +13,10 @@ import {
   Property,
   readMessageFields,
   readProperties,
-} from "./properties.js";
-import { byteAt, LEVEL_3_1_1, LEVEL_5, type ProtocolLevel, uint16At } from "./protocol.js";
-import { Reason } from "./reason-codes.js";
-import { PacketRefused } from "./refusal.js";
+} from "./properties.ts";
+import { byteAt, LEVEL_3_1_1, LEVEL_5, type ProtocolLevel, uint16At } from "./protocol.ts";
+import { Reason } from "./reason-codes.ts";
+import { PacketRefused } from "./refusal.ts";
 
 /** A decoded CONNECT packet. All fields are copies, so they do not reference the receive buffer. */
 export interface ConnectPacket {

@@ -3,12 +3,12 @@
  * reason code.
  */
 
-import { FieldReader, malformed } from "./field-reader.js";
-import { PacketWriter } from "./packet-writer.js";
-import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
-import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
-import { allowedReason, PacketRefused } from "./refusal.js";
+import { FieldReader, malformed } from "./field-reader.ts";
+import { PacketWriter } from "./packet-writer.ts";
+import { PROPERTIES_OF, Property, readProperties } from "./properties.ts";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.ts";
+import { ALLOWED_REASONS, Reason } from "./reason-codes.ts";
+import { allowedReason, PacketRefused } from "./refusal.ts";
 
 export interface DisconnectPacket {
   /**

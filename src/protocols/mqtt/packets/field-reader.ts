@@ -3,9 +3,9 @@
  * field is a malformed packet.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable } from "../../../base/topic-names/topic-name.js";
-import { byteAt, uint16At } from "./protocol.js";
-import { PacketRefused } from "./refusal.js";
+import { isPrintable } from "../../../base/topic-names/topic-name.ts";
+import { byteAt, uint16At } from "./protocol.ts";
+import { PacketRefused } from "./refusal.ts";
 
 const NUL = 0;
 

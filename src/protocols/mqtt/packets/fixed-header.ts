@@ -2,11 +2,11 @@
  * Checks fixed headers (MQTT 5.0, 2.1): the types, flags and lengths that a client may send. The framer
  * buffers no body before this check.
  */
-import { limits } from "../../../base/limits/limits.js";
-import { malformed, protocolError } from "./field-reader.js";
-import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBits } from "./protocol.js";
-import { Reason } from "./reason-codes.js";
-import { PacketRefused } from "./refusal.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { malformed, protocolError } from "./field-reader.ts";
+import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBits } from "./protocol.ts";
+import { Reason } from "./reason-codes.ts";
+import { PacketRefused } from "./refusal.ts";
 
 /** The required fixed header flags of each packet type except PUBLISH (MQTT-2.1.3-1). */
 const REQUIRED_FLAGS: Readonly<Record<number, number>> = {

@@ -4,9 +4,9 @@
  * with the bytes received. It takes the length that the header claims only if the handler has reserved that memory,
  * and a part of the packet has arrived.
  */
-import { mayAllocateWhole } from "../../../base/limits/announced-length.js";
-import { byteAt } from "./protocol.js";
-import { PacketRefused } from "./refusal.js";
+import { mayAllocateWhole } from "../../../base/limits/announced-length.ts";
+import { byteAt } from "./protocol.ts";
+import { PacketRefused } from "./refusal.ts";
 
 /** Receives the packets that a `Framer` finds. If either method throws, the framer must not be used again. */
 export interface FrameHandler {

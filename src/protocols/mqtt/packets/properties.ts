@@ -4,11 +4,11 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { limits } from "../../../base/limits/limits.js";
-import { isWildcard } from "../../../base/topic-names/topic-name.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import { type FieldReader, malformed, protocolError } from "./field-reader.js";
-import { PacketRefused } from "./refusal.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { NO_PROPERTIES } from "../../../state-machine/command.ts";
+import { type FieldReader, malformed, protocolError } from "./field-reader.ts";
+import { PacketRefused } from "./refusal.ts";
 
 /** The property identifiers (MQTT 5.0, 2.2.2.2). */
 export const Property = {

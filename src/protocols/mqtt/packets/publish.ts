@@ -2,9 +2,9 @@
  * Decodes a client's PUBLISH (MQTT 3.1.1 and 5.0, 3.3). It avoids copies, because it runs for every message.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import { FieldReader, malformed, protocolError } from "./field-reader.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { NO_PROPERTIES } from "../../../state-machine/command.ts";
+import { FieldReader, malformed, protocolError } from "./field-reader.ts";
 import {
   hasFormatError,
   type MessageFields,
@@ -14,9 +14,9 @@ import {
   Property,
   readMessageFields,
   readProperties,
-} from "./properties.js";
-import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.js";
-import { type MqttRefusalCode, PacketRefused } from "./refusal.js";
+} from "./properties.ts";
+import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.ts";
+import { type MqttRefusalCode, PacketRefused } from "./refusal.ts";
 
 /** The reason why the message in a valid packet is rejected. The connection normally stays open. */
 export interface MessageFault {

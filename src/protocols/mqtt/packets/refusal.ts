@@ -2,9 +2,9 @@
  * Maps the error codes of base/errors.ts to MQTT reason codes. MQTT 3.1.1 can report an error only in CONNACK
  * and SUBACK.
  */
-import { MQTT_ERRORS } from "../../../base/connection-errors.js";
-import { type ErrorCode, type ErrorRow, REQUEST_ERRORS } from "../../../base/errors.js";
-import { ALLOWED_REASONS, Reason, type ReasonedPacket } from "./reason-codes.js";
+import { MQTT_ERRORS } from "../../../base/connection-errors.ts";
+import { type ErrorCode, type ErrorRow, REQUEST_ERRORS } from "../../../base/errors.ts";
+import { ALLOWED_REASONS, Reason, type ReasonedPacket } from "./reason-codes.ts";
 
 export type MqttRefusalCode = ErrorCode | keyof typeof MQTT_ERRORS;
 

@@ -2,11 +2,11 @@
  * Decodes SUBSCRIBE and UNSUBSCRIBE, and encodes their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11).
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../base/topic-names/topic-name.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { PacketWriter } from "./packet-writer.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../base/topic-names/topic-name.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import { FieldReader, malformed, protocolError } from "./field-reader.ts";
+import { PacketWriter } from "./packet-writer.ts";
 import {
   NO_PACKET_PROPERTIES,
   PROPERTIES_OF,
@@ -14,10 +14,10 @@ import {
   Property,
   type PropertyRules,
   readProperties,
-} from "./properties.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
-import { Reason } from "./reason-codes.js";
-import { PacketRefused } from "./refusal.js";
+} from "./properties.ts";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.ts";
+import { Reason } from "./reason-codes.ts";
+import { PacketRefused } from "./refusal.ts";
 
 export interface SubscribePacket {
   readonly packetId: number;

@@ -3,9 +3,9 @@
  * Publishers repeat the same few topics, so this avoids validating and decoding them each time.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
-import { byteAt } from "./protocol.js";
-import { PacketRefused } from "./refusal.js";
+import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { byteAt } from "./protocol.ts";
+import { PacketRefused } from "./refusal.ts";
 
 /**
  * The number of cache slots, which must be a power of two. Topics that hash to the same slot evict each

@@ -4,11 +4,11 @@
  * computed only while there is a subscriber.
  */
 
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { createMessage, transientMessage } from "../../../state-machine/message.js";
-import { FilterSet } from "../../../topics/filter-set.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { createMessage, transientMessage } from "../../../state-machine/message.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
 
 /**
  * A receiver of `$SYS` messages. `isRetained` is true for the messages that are sent in response to a

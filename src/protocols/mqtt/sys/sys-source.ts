@@ -4,13 +4,13 @@
  * storage statistics from a cluster member.
  */
 
-import type { NodeBroker } from "../../../replica/broker.js";
-import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../../../replica/peers/node-query.js";
-import { sysQuestions as questions } from "../../../services/overview/base/report.js";
-import { throttled } from "../../../services/overview/base/throttled.js";
-import { WorkerTally } from "../../../services/overview/statistics/worker-tally.js";
-import type { SysBoardOptions, SysTopics } from "./sys-board.js";
-import { SysStatistics, type SysStatisticsOptions, type SysStorageStatistics } from "./sys-topics.js";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../../../replica/peers/node-query.ts";
+import { sysQuestions as questions } from "../../../services/overview/base/report.ts";
+import { throttled } from "../../../services/overview/base/throttled.ts";
+import { WorkerTally } from "../../../services/overview/statistics/worker-tally.ts";
+import type { SysBoardOptions, SysTopics } from "./sys-board.ts";
+import { SysStatistics, type SysStatisticsOptions, type SysStorageStatistics } from "./sys-topics.ts";
 
 export interface SysSourceOptions extends SysStatisticsOptions {
   readonly broker: Pick<NodeBroker, "topics">;

@@ -3,10 +3,10 @@
  * monitoring tools work here. "Messages" are PUBLISH packets.
  */
 
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { NodeFigures } from "../../../replica/broker.js";
-import type { Numbers, ProcessStats } from "../../../services/overview/statistics/worker-tally.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.ts";
+import type { NodeFigures } from "../../../replica/broker.ts";
+import type { Numbers, ProcessStats } from "../../../services/overview/statistics/worker-tally.ts";
 
 export interface SysStatisticsOptions {
   readonly version: string;

@@ -7,11 +7,11 @@ import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import { dialTls } from "../../../../cluster/transport/peer-tls.js";
-import { asError } from "../../../../common/errors.js";
-import { FatalError } from "../../../base/errors.js";
-import { systemClock } from "../../../base/runtime/clock.js";
-import type { ClusterSecret } from "../../../config/secret-file.js";
+import { dialTls } from "../../../../cluster/transport/peer-tls.ts";
+import { asError } from "../../../../common/errors.ts";
+import { FatalError } from "../../../base/errors.ts";
+import { systemClock } from "../../../base/runtime/clock.ts";
+import type { ClusterSecret } from "../../../config/secret-file.ts";
 import {
   DIRECT_HEADER,
   EDGE_PATH,
@@ -23,7 +23,7 @@ import {
   proofOf,
   readProof,
   SECRET_HEADER,
-} from "./proof.js";
+} from "./proof.ts";
 
 const OTHER_SECRET =
   "the member has another cluster secret: give this edge the members' --cluster-secret-file";

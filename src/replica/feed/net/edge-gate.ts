@@ -6,12 +6,12 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import { acceptTls } from "../../../../cluster/transport/peer-tls.js";
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import { isLoopback } from "../../../config/hosts.js";
-import type { ClusterSecret } from "../../../config/secret-file.js";
+import { acceptTls } from "../../../../cluster/transport/peer-tls.ts";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import { isLoopback } from "../../../config/hosts.ts";
+import type { ClusterSecret } from "../../../config/secret-file.ts";
 import {
   DIRECT_HEADER,
   EDGE_PROTOCOL,
@@ -22,8 +22,8 @@ import {
   proofOf,
   readProof,
   SECRET_HEADER,
-} from "./proof.js";
-import { UnauthenticatedSockets } from "./unauthenticated-sockets.js";
+} from "./proof.ts";
+import { UnauthenticatedSockets } from "./unauthenticated-sockets.ts";
 
 export interface MemberEdgeGateOptions {
   readonly secret: ClusterSecret | null;

@@ -1,6 +1,6 @@
 /** Adapts a network socket to `FeedSocket`, the byte stream between a Raft member and an edge server. */
 import type { Duplex } from "node:stream";
-import type { FeedSocket } from "../link.js";
+import type { FeedSocket } from "../link.ts";
 
 /**
  * How long a closing socket may take to flush before it is destroyed. The other side may be frozen and never

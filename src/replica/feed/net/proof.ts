@@ -6,9 +6,9 @@
  */
 import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
-import { bindingOf } from "../../../../cluster/transport/peer-tls.js";
-import { isSameSecret } from "../../../base/runtime/same-secret.js";
-import type { ClusterSecret } from "../../../config/secret-file.js";
+import { bindingOf } from "../../../../cluster/transport/peer-tls.ts";
+import { isSameSecret } from "../../../base/runtime/same-secret.ts";
+import type { ClusterSecret } from "../../../config/secret-file.ts";
 
 export const EDGE_PATH = "cluster/edges";
 export const EDGE_PROTOCOL = "jangada-edge";

@@ -2,7 +2,7 @@
  * Limits the number and lifetime of sockets that have not authenticated yet. A legitimate peer authenticates
  * immediately, so the oldest socket is closed when the limit is reached.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
 
 interface Socket {
   destroy(): void;

@@ -2,9 +2,9 @@
  * Records in the Raft log what became of each message that a bridge had to forward, such as delivered or
  * failed. These acknowledgements are committed in order, many per command.
  */
-import type { JobAcknowledgement } from "../../../state-machine/command.js";
-import { submit } from "../../queues/parts.js";
-import { beforeRetry, type ConsumerParts } from "../parts.js";
+import type { JobAcknowledgement } from "../../../state-machine/command.ts";
+import { submit } from "../../queues/parts.ts";
+import { beforeRetry, type ConsumerParts } from "../parts.ts";
 
 export class AckBatcher {
   readonly #parts: ConsumerParts;

@@ -5,9 +5,9 @@
  * MQTT does not mark the end of the queue. So the bridge sends a ping, whose response arrives after
  * everything that the broker has sent so far.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { BridgeLink } from "./link.js";
-import { QUEUED_AT_ONCE } from "./replay.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { BridgeLink } from "./link.ts";
+import { QUEUED_AT_ONCE } from "./replay.ts";
 
 /**
  * How long a newly connected bridge keeps pinging the remote broker to find out whether all messages queued

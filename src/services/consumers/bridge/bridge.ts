@@ -3,22 +3,22 @@
  * process claims it until another process takes over or a configuration change stops it.
  */
 
-import type { Cancel } from "../../../base/runtime/clock.js";
-import type { ReportPushCommand } from "../../../state-machine/command.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { submit } from "../../queues/parts.js";
-import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "../parts.js";
-import type { RunBridge, Running } from "../pusher.js";
-import { SentMessages } from "../sent-messages.js";
-import { AckBatcher } from "./ack-batcher.js";
-import { type BridgeSettings, readBridge } from "./bridge-settings.js";
-import { Inbound } from "./inbound.js";
-import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
-import { remoteFiltersOf, TopicMap } from "./mapping.js";
-import { Notifier } from "./notifier.js";
-import { Outbound, pauseMs } from "./outbound.js";
-import { type HangUp, PoisonMessageDetector } from "./poison-message-detector.js";
-import { Resend } from "./resend.js";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import type { ReportPushCommand } from "../../../state-machine/command.ts";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.ts";
+import { submit } from "../../queues/parts.ts";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "../parts.ts";
+import type { RunBridge, Running } from "../pusher.ts";
+import { SentMessages } from "../sent-messages.ts";
+import { AckBatcher } from "./ack-batcher.ts";
+import { type BridgeSettings, readBridge } from "./bridge-settings.ts";
+import { Inbound } from "./inbound.ts";
+import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.ts";
+import { remoteFiltersOf, TopicMap } from "./mapping.ts";
+import { Notifier } from "./notifier.ts";
+import { Outbound, pauseMs } from "./outbound.ts";
+import { type HangUp, PoisonMessageDetector } from "./poison-message-detector.ts";
+import { Resend } from "./resend.ts";
 
 /** How long a connection must last to count as successful, which resets the reconnect backoff. */
 const STEADY_MS = 10_000;

@@ -2,8 +2,8 @@
  * Tracks the messages on a bridge connection that are awaiting a PUBACK, and closes the connection if the
  * oldest message is not acknowledged in time.
  */
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { BridgeLink, LinkEnd, LinkMessage } from "./link.ts";
 
 interface InFlightParts<Item> {
   readonly clock: Clock;

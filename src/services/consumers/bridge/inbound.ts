@@ -3,23 +3,23 @@
  * the bridge has asked for and may write is rejected if it cannot be stored.
  */
 
-import { ERROR_CODES, type ErrorCode } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { workOf } from "../../../replica/scheduling/work.js";
-import { Sender } from "../../../replica/scheduling/write-scheduler.js";
-import type { Command } from "../../../state-machine/command.js";
-import { type Consumer, describeRejectedMessage } from "../../../state-machine/consumers/consumer-view.js";
-import type { CommandResult } from "../../../state-machine/effects.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
-import { submit } from "../../queues/parts.js";
-import { type ConsumerParts, pushReportOf } from "../parts.js";
-import { BacklogDetector } from "./backlog.js";
-import type { Acknowledge, BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
-import type { TopicMap } from "./mapping.js";
-import { Replay } from "./replay.js";
+import { ERROR_CODES, type ErrorCode } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import { isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { workOf } from "../../../replica/scheduling/work.ts";
+import { Sender } from "../../../replica/scheduling/write-scheduler.ts";
+import type { Command } from "../../../state-machine/command.ts";
+import { type Consumer, describeRejectedMessage } from "../../../state-machine/consumers/consumer-view.ts";
+import type { CommandResult } from "../../../state-machine/effects.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.ts";
+import { submit } from "../../queues/parts.ts";
+import { type ConsumerParts, pushReportOf } from "../parts.ts";
+import { BacklogDetector } from "./backlog.ts";
+import type { Acknowledge, BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.ts";
+import type { TopicMap } from "./mapping.ts";
+import { Replay } from "./replay.ts";
 
 export interface InboundParts {
   readonly parts: ConsumerParts;

@@ -2,8 +2,8 @@
  * The interface to one MQTT connection to a remote broker. The bridge decides what to send and when to
  * reconnect.
  */
-import type { OutgoingMessage } from "../../../state-machine/message.js";
-import type { BridgeSettings } from "./bridge-settings.js";
+import type { OutgoingMessage } from "../../../state-machine/message.ts";
+import type { BridgeSettings } from "./bridge-settings.ts";
 
 /** A message sent or received on a bridge connection. `topic` is its topic at the remote broker. */
 export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {

@@ -1,6 +1,6 @@
 /** Pure functions that translate a bridge's topics between this cluster and the remote broker. */
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
-import type { BridgeSettings, Mapping } from "./bridge-settings.js";
+import { filterMatches } from "../../../base/topic-names/topic-name.ts";
+import type { BridgeSettings, Mapping } from "./bridge-settings.ts";
 
 type Topics = Pick<BridgeSettings, "prefix" | "localPrefix" | "in" | "mappings"> &
   Partial<Pick<BridgeSettings, "cleanSession">>;

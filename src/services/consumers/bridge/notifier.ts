@@ -3,11 +3,11 @@
  * The connection itself (`BridgeLink`) publishes the state at the remote broker.
  */
 
-import type { OutgoingMessage } from "../../../state-machine/message.js";
-import { createMessage } from "../../../state-machine/message.js";
-import { submit } from "../../queues/parts.js";
-import { beforeRetry, type ConsumerParts } from "../parts.js";
-import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.js";
+import type { OutgoingMessage } from "../../../state-machine/message.ts";
+import { createMessage } from "../../../state-machine/message.ts";
+import { submit } from "../../queues/parts.ts";
+import { beforeRetry, type ConsumerParts } from "../parts.ts";
+import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.ts";
 
 interface Notice {
   readonly topic: string;

@@ -3,25 +3,25 @@
  * many may be awaiting a PUBACK at once.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import { exponentialBackoffMs } from "../../../base/runtime/backoff.js";
-import type { Cancel } from "../../../base/runtime/clock.js";
-import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
-import type { Consumer, ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
-import { type Lease, leaseOf } from "../../../state-machine/effects.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { readJobs } from "../../queues/reading.js";
-import { evaluateLease } from "../evaluate-lease.js";
-import { ackOf, type ConsumerParts } from "../parts.js";
-import type { SentMessages } from "../sent-messages.js";
-import { Throttle } from "../throttle.js";
-import type { AckBatcher } from "./ack-batcher.js";
-import { InFlight } from "./in-flight.js";
-import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
-import type { TopicMap } from "./mapping.js";
-import type { Probing } from "./poison-message-detector.js";
-import { Refusals } from "./refusals.js";
-import type { Resend } from "./resend.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { exponentialBackoffMs } from "../../../base/runtime/backoff.ts";
+import type { Cancel } from "../../../base/runtime/clock.ts";
+import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.ts";
+import type { Consumer, ConsumerJob } from "../../../state-machine/consumers/consumer-view.ts";
+import { type Lease, leaseOf } from "../../../state-machine/effects.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { readJobs } from "../../queues/reading.ts";
+import { evaluateLease } from "../evaluate-lease.ts";
+import { ackOf, type ConsumerParts } from "../parts.ts";
+import type { SentMessages } from "../sent-messages.ts";
+import { Throttle } from "../throttle.ts";
+import type { AckBatcher } from "./ack-batcher.ts";
+import { InFlight } from "./in-flight.ts";
+import type { BridgeLink, LinkEnd, LinkMessage } from "./link.ts";
+import type { TopicMap } from "./mapping.ts";
+import type { Probing } from "./poison-message-detector.ts";
+import { Refusals } from "./refusals.ts";
+import type { Resend } from "./resend.ts";
 
 export interface OutboundParts {
   readonly parts: ConsumerParts;

@@ -9,11 +9,11 @@
  * Otherwise the message is retried later.
  */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { JobAcknowledgement } from "../../../state-machine/command.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import type { Lease } from "../../../state-machine/effects.js";
-import { ackOf } from "../parts.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { JobAcknowledgement } from "../../../state-machine/command.ts";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.ts";
+import type { Lease } from "../../../state-machine/effects.ts";
+import { ackOf } from "../parts.ts";
 
 /**
  * Tells a new bridge connection to test the remote broker by first sending a message other than the one

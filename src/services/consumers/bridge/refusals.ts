@@ -5,8 +5,8 @@
  * delivery attempt only if the message is at fault, and not during an outage. This file collects the
  * evidence: whether the broker accepts other messages, and whether it rejects the whole topic.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { ConsumerJob } from "../../../state-machine/consumers/consumer-view.ts";
 
 type JobRef = Pick<ConsumerJob, "number" | "lane">;
 

@@ -7,9 +7,9 @@ import {
   type Consumer,
   sessionNumberOf,
   unsentFrom,
-} from "../../../state-machine/consumers/consumer-view.js";
-import type { ConsumerParts } from "../parts.js";
-import type { LinkMessage, LinkTerms } from "./link.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import type { ConsumerParts } from "../parts.ts";
+import type { LinkMessage, LinkTerms } from "./link.ts";
 
 /**
  * The idle time after which the remote broker is assumed to have finished resending its retained messages,

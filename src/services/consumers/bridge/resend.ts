@@ -6,10 +6,10 @@ import {
   type Consumer,
   sessionNumberOf,
   unsentFrom,
-} from "../../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { ConsumerParts } from "../parts.js";
-import type { TopicMap } from "./mapping.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { ConsumerParts } from "../parts.ts";
+import type { TopicMap } from "./mapping.ts";
 
 interface RetainedRef {
   readonly topic: string;

@@ -2,7 +2,7 @@
  * The schemas of GET /overview. They validate responses from peers and document the route in /openapi.json.
  */
 import * as z from "zod";
-import { toleranceSchema } from "../members/tolerance.js";
+import { toleranceSchema } from "../members/tolerance.ts";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })

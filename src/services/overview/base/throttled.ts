@@ -1,5 +1,5 @@
 /** Limits the CPU time that operators can consume by repeating an expensive query. */
-import type { Clock } from "../../../base/runtime/clock.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
 
 /** A query that finishes within this time is cheap enough to repeat, so its result is not cached. */
 const CHEAP_MS = 50;

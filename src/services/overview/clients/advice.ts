@@ -1,9 +1,9 @@
 /** Pure functions that explain in plain language what happened to a client and how to fix it. */
 
-import { escaped, formatCount } from "../../../../common/format.js";
-import { DENY_RULE_APPLIES, NOT_A_WORKER } from "../../../base/access/refusal-cause.js";
-import { ERROR_CODES } from "../../../base/errors.js";
-import type { ClientAdvice, RecordedClientEvent } from "./shapes.js";
+import { escaped, formatCount } from "../../../../common/format.ts";
+import { DENY_RULE_APPLIES, NOT_A_WORKER } from "../../../base/access/refusal-cause.ts";
+import { ERROR_CODES } from "../../../base/errors.ts";
+import type { ClientAdvice, RecordedClientEvent } from "./shapes.ts";
 
 /**
  * Maps the cause of a client event to an explanation, which follows the word "because", and a suggested fix.

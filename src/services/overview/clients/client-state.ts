@@ -1,9 +1,9 @@
 /** Derives a client's state, and the summary at the top of its report, from what is known about it. */
-import { formatSpan } from "../../../../common/format.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type TraceReason, unknown, wordingOf } from "../../trace/verdict.js";
-import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
-import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.js";
+import { formatSpan } from "../../../../common/format.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { type TraceReason, unknown, wordingOf } from "../../trace/verdict.ts";
+import { isRefusalEvent, mostRelevantEvent } from "./advice.ts";
+import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.ts";
 
 /**
  * A client is in a reconnect loop after `count` disconnects with the same cause within `withinMs`, until it

@@ -1,11 +1,11 @@
 /** Records the recent connects, disconnects and rejections of each client of this node, in bounded memory. */
-import { compareStrings, SortedSet } from "../../../../common/sorted-set.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { ClientReason } from "../../../state-machine/sessions/commands.js";
-import type { ClientName } from "../base/report.js";
-import { isRefusalEvent } from "./advice.js";
-import type { OversizedMessages, RecordedClientEvent } from "./shapes.js";
-import { Takeovers } from "./takeovers.js";
+import { compareStrings, SortedSet } from "../../../../common/sorted-set.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { ClientReason } from "../../../state-machine/sessions/commands.ts";
+import type { ClientName } from "../base/report.ts";
+import { isRefusalEvent } from "./advice.ts";
+import type { OversizedMessages, RecordedClientEvent } from "./shapes.ts";
+import { Takeovers } from "./takeovers.ts";
 
 /**
  * A client event as reported by a protocol server. No field may contain a password, or a user name that could

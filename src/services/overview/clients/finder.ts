@@ -1,23 +1,23 @@
 /** Finds clients across the cluster by merging each node's local information with the replicated sessions. */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.ts";
 import {
   SESSION_NEVER_EXPIRES,
   type SubscriptionOptions,
   type Will,
-} from "../../../state-machine/command.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { addedRates, type ClientName, clientKey } from "../base/report.js";
-import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
-import { adviceOn } from "./advice.js";
-import { deliveryWarning, diagnose } from "./client-state.js";
-import { isConnectionEvent, withoutPort } from "./events.js";
-import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.js";
-import type { ClientMessages, MessageQuestion } from "./messages.js";
+} from "../../../state-machine/command.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { addedRates, type ClientName, clientKey } from "../base/report.ts";
+import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.ts";
+import { adviceOn } from "./advice.ts";
+import { deliveryWarning, diagnose } from "./client-state.ts";
+import { isConnectionEvent, withoutPort } from "./events.ts";
+import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.ts";
+import type { ClientMessages, MessageQuestion } from "./messages.ts";
 import {
   hasText,
   isInState,
@@ -26,14 +26,14 @@ import {
   orderOf,
   PAGE_FILTERS_MAX,
   ROW_FILTERS_MAX,
-} from "./own-clients.js";
+} from "./own-clients.ts";
 import {
   activeFilters,
   inFlightOf,
   isActiveSubscription,
   type OrderedSessions,
   visitInOrder,
-} from "./sessions.js";
+} from "./sessions.ts";
 import {
   type CleanSessionSearch,
   type ClientList,
@@ -45,8 +45,8 @@ import {
   type NodeRow,
   questions,
   type RecordedClientEvent,
-} from "./shapes.js";
-import { type SharedIds, sharedIdAdvice } from "./shared-ids.js";
+} from "./shapes.ts";
+import { type SharedIds, sharedIdAdvice } from "./shared-ids.ts";
 
 export interface FinderSources extends Omit<OwnSources, "nodeId"> {
   readonly clock: Clock;

@@ -2,14 +2,14 @@
  * Reads a client's connects and disconnects from `$clients/`, and merges them with the events that the nodes
  * remember. The topic survives restarts, while a node's event has the address and the exact cause.
  */
-import { JangadaError } from "../../../base/errors.js";
-import { clientTopicOf } from "../../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { clientStatusOf } from "../../trace/client-status.js";
-import { isConnectionEvent } from "./events.js";
-import type { EventAtNode } from "./shapes.js";
+import { JangadaError } from "../../../base/errors.ts";
+import { clientTopicOf } from "../../../base/topic-names/topic-name.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import { clientStatusOf } from "../../trace/client-status.ts";
+import { isConnectionEvent } from "./events.ts";
+import type { EventAtNode } from "./shapes.ts";
 
 /** How many of the newest messages on `$clients/ID` a report shows. */
 const STORED_EVENTS_MAX = 100;

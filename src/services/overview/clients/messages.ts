@@ -2,14 +2,14 @@
  * Finds the messages that an MQTT client has missed or has yet to acknowledge, for its report. It traces the
  * newest messages of each period in which a loss is likely, so the report always agrees with a trace.
  */
-import { JangadaError } from "../../../base/errors.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import { type Drop, findDrop } from "../../../state-machine/drops.js";
-import { copyMessage, type StoredMessage } from "../../../state-machine/message.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type FilterSet, filterSetOf } from "../../../topics/filter-set.js";
-import { traceClient } from "../../trace/client-trace.js";
-import { sourceFor } from "../../trace/trace.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { type Drop, findDrop } from "../../../state-machine/drops.ts";
+import { copyMessage, type StoredMessage } from "../../../state-machine/message.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { type FilterSet, filterSetOf } from "../../../topics/filter-set.ts";
+import { traceClient } from "../../trace/client-trace.ts";
+import { sourceFor } from "../../trace/trace.ts";
 import {
   dropped,
   type TraceReason,
@@ -17,9 +17,9 @@ import {
   type Verdict,
   verdictOfDrop,
   wordingOf,
-} from "../../trace/verdict.js";
-import { isConnectionEvent } from "./events.js";
-import type { DiscardedSessionRow, MessageRow, OversizedMessages, RecordedClientEvent } from "./shapes.js";
+} from "../../trace/verdict.ts";
+import { isConnectionEvent } from "./events.ts";
+import type { DiscardedSessionRow, MessageRow, OversizedMessages, RecordedClientEvent } from "./shapes.ts";
 
 /** How many of a period's newest messages are traced. */
 const TRACED_MAX = 20;

@@ -4,16 +4,16 @@
  */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { compareStrings } from "../../../../common/sorted-set.js";
-import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
-import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.js";
-import { isEdge } from "../../../state-machine/effects.js";
-import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../base/report.js";
-import { type Lags, type MeteredSubscriber, NO_LAG } from "../statistics/lags.js";
-import type { Meters } from "../statistics/meters.js";
-import type { OwnClient } from "./own-clients.js";
-import { ORDERS } from "./shapes.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { compareStrings } from "../../../../common/sorted-set.ts";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.ts";
+import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.ts";
+import { isEdge } from "../../../state-machine/effects.ts";
+import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../base/report.ts";
+import { type Lags, type MeteredSubscriber, NO_LAG } from "../statistics/lags.ts";
+import type { Meters } from "../statistics/meters.ts";
+import type { OwnClient } from "./own-clients.ts";
+import { ORDERS } from "./shapes.ts";
 
 type Name = Pick<ClientName, "id" | "edge">;
 

@@ -1,21 +1,21 @@
 /** Responds to queries about clients, using this process's own connections and recorded events. */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { compareStrings } from "../../../../common/sorted-set.js";
-import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.js";
-import { deliversTopic } from "../../../base/access/filters.js";
-import type { CertificateId } from "../../../base/access/model.js";
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type ClientName, clientKey } from "../base/report.js";
-import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
-import type { Metered, Meters } from "../statistics/meters.js";
-import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
-import type { ClientEvents, ClientHistory } from "./events.js";
-import { filterAsSent } from "./sessions.js";
-import type { CleanSessionSearch, ClientSearch, NodeClient, NodeRow } from "./shapes.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { compareStrings } from "../../../../common/sorted-set.ts";
+import { RANKED_PER_CHECK, TopN } from "../../../../common/top-n.ts";
+import { deliversTopic } from "../../../base/access/filters.ts";
+import type { CertificateId } from "../../../base/access/model.ts";
+import { filterMatches } from "../../../base/topic-names/topic-name.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import { type ClientName, clientKey } from "../base/report.ts";
+import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.ts";
+import type { Metered, Meters } from "../statistics/meters.ts";
+import { isRefusalEvent, mostRelevantEvent } from "./advice.ts";
+import type { ClientEvents, ClientHistory } from "./events.ts";
+import { filterAsSent } from "./sessions.ts";
+import type { CleanSessionSearch, ClientSearch, NodeClient, NodeRow } from "./shapes.ts";
 
 /** Connection details that only MQTT clients have. */
 export interface MqttFacts {

@@ -1,9 +1,9 @@
 /** Session statistics and listings that are shared by several routes. */
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
-import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.ts";
+import type { SubscriptionOptions } from "../../../state-machine/command.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.ts";
 
 /** The number of new sessions that are sorted between two reads of the clock. */
 const SORTED_PER_CHECK = 256;

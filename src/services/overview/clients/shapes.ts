@@ -3,8 +3,8 @@
  * /clients/:id.
  */
 import * as z from "zod";
-import { TRACE_REASONS, TRACE_STATES } from "../../trace/verdict.js";
-import { clientName, lag, rates } from "../base/report.js";
+import { TRACE_REASONS, TRACE_STATES } from "../../trace/verdict.ts";
+import { clientName, lag, rates } from "../base/report.ts";
 
 export const STATES = ["connected", "refused", "away", "left"] as const;
 export const ORDERS = ["lag", "id", "messagesIn", "bytesIn", "messagesOut", "bytesOut"] as const;

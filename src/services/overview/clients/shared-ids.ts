@@ -3,11 +3,11 @@
  * all processes are combined.
  */
 import * as z from "zod";
-import { formatSpan, quoted } from "../../../../common/format.js";
-import { type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem } from "../health/problems.js";
-import type { ClientAdvice } from "./shapes.js";
+import { formatSpan, quoted } from "../../../../common/format.ts";
+import { type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem } from "../health/problems.ts";
+import type { ClientAdvice } from "./shapes.ts";
 import {
   countSeconds,
   SHARED_ID,
@@ -15,7 +15,7 @@ import {
   type Takeover,
   type Takeovers,
   type TakeoversOfClient,
-} from "./takeovers.js";
+} from "./takeovers.ts";
 
 const IDS_PER_PROCESS_MAX = 200;
 const PROBLEMS_MAX = 10;

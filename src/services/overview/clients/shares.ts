@@ -1,15 +1,15 @@
 /** Describes the shared subscriptions of each share name, and finds what keeps an ordered one from working well. */
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { StateQueries } from "../../../replica/broker.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { isWildcard } from "../../../base/topic-names/topic-name.ts";
+import type { StateQueries } from "../../../replica/broker.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
 import {
   connectedWorkers,
   droppedBy,
   type ReadablePart,
   readablePart,
   withheldIn,
-} from "../../shares/group-status.js";
+} from "../../shares/group-status.ts";
 
 /** The most groups that are listed for one name, and the most workers for one group. */
 export const LISTED_MAX = 100;

@@ -1,7 +1,7 @@
 /** Remembers this process's recent takeovers, from which shared-ids.ts finds devices that share a client id. */
 import { LRUCache } from "lru-cache";
-import { highest } from "../../../../common/top-n.js";
-import type { Clock } from "../../../base/runtime/clock.js";
+import { highest } from "../../../../common/top-n.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
 
 /**
  * A client id counts as shared after `takeovers` suspicious takeovers within `withinMs`. Those of the same

@@ -2,10 +2,10 @@
  * Reports what keeps the cluster at an old cluster version. Only a named obstacle is reported, so the seconds
  * that the leader needs for a normal rise show no problem.
  */
-import { NEWEST_CLUSTER_VERSION } from "../../../state-machine/cluster-version.js";
-import { isEdge } from "../../../state-machine/effects.js";
-import type { NodeReport, OverviewProblem } from "../base/report.js";
-import { problem } from "./problems.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../state-machine/cluster-version.ts";
+import { isEdge } from "../../../state-machine/effects.ts";
+import type { NodeReport, OverviewProblem } from "../base/report.ts";
+import { problem } from "./problems.ts";
 
 const KIND = "cluster_version_held";
 

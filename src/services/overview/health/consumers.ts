@@ -3,17 +3,17 @@
  * table row and warnings from the replicated state.
  */
 
-import { formatCount, formatSpan } from "../../../../common/format.js";
-import { TopN } from "../../../../common/top-n.js";
+import { formatCount, formatSpan } from "../../../../common/format.ts";
+import { TopN } from "../../../../common/top-n.ts";
 import {
   type Consumer,
   deadTopicOf,
   isBridgeDestination,
-} from "../../../state-machine/consumers/consumer-view.js";
-import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "../base/report.js";
-import { type LagTable, NO_LAG } from "../statistics/lags.js";
-import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
-import { STALLED_MS, type StalledConsumers } from "./stalled-consumers.js";
+} from "../../../state-machine/consumers/consumer-view.ts";
+import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "../base/report.ts";
+import { type LagTable, NO_LAG } from "../statistics/lags.ts";
+import { HOUR_MS, problem, SLOW, trendOf } from "./problems.ts";
+import { STALLED_MS, type StalledConsumers } from "./stalled-consumers.ts";
 
 /**
  * The maximum number of consumers that the cluster overview names for each kind of warning, since one outage

@@ -2,8 +2,8 @@
  * Reports a member's corrupt files to operators: the schema of GET /damage, and the problems in the overview.
  */
 import * as z from "zod";
-import type { OverviewProblem } from "../base/report.js";
-import { HOUR_MS, problem, whole } from "./problems.js";
+import type { OverviewProblem } from "../base/report.ts";
+import { HOUR_MS, problem, whole } from "./problems.ts";
 
 const hole = z.object({
   topic: z

@@ -1,10 +1,10 @@
 /** Reports a member whose data directory has been deleted, or whose file system is running out of inodes. */
 import { access, statfs } from "node:fs/promises";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { OverviewProblem } from "../base/report.js";
-import { cached } from "../base/throttled.js";
-import { forScrapes } from "../statistics/lags.js";
-import { HIGH, problem, whole } from "./problems.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { cached } from "../base/throttled.ts";
+import { forScrapes } from "../statistics/lags.ts";
+import { HIGH, problem, whole } from "./problems.ts";
 
 const KEEP_MS = 1_000;
 

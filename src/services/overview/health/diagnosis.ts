@@ -9,13 +9,13 @@
  * 3. If all bad links have one member in common, the fault is that member's.
  * 4. A cause hides its symptoms. The diagnosis first lists all facts, and then drops those that `HIDES` names.
  */
-import { formatBytes, formatSpan } from "../../../../common/format.js";
-import type { MembershipView, NodeStatus } from "../../../replica/broker.js";
-import type { OverviewProblem } from "../base/report.js";
-import { isStuckStarting, type MemberView, settled, type ViewsByMember } from "../members/member-views.js";
-import { type Tolerance, toleranceOf } from "../members/tolerance.js";
-import { badLinksOf, commonEndOf, linkProblem, REDIAL_MS, UNSTABLE_LOSSES } from "./links.js";
-import { MINUTE_MS, problem } from "./problems.js";
+import { formatBytes, formatSpan } from "../../../../common/format.ts";
+import type { MembershipView, NodeStatus } from "../../../replica/broker.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { isStuckStarting, type MemberView, settled, type ViewsByMember } from "../members/member-views.ts";
+import { type Tolerance, toleranceOf } from "../members/tolerance.ts";
+import { badLinksOf, commonEndOf, linkProblem, REDIAL_MS, UNSTABLE_LOSSES } from "./links.ts";
+import { MINUTE_MS, problem } from "./problems.ts";
 
 const CHECK_NETWORK =
   "Check its network for a wrong MTU (`ping -M do -s 1472 PEER`), packet loss and low bandwidth, and check its disk. Remove no member, and restart no other.";

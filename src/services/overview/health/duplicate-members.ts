@@ -1,7 +1,7 @@
 /** Turns the duplicates that a member's transport has seen into problems of the overview. */
-import type { Duplicate } from "../../../../cluster/transport/transport.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem } from "./problems.js";
+import type { Duplicate } from "../../../../cluster/transport/transport.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem } from "./problems.ts";
 
 export function* duplicateProblems(duplicates: readonly Duplicate[]): Iterable<OverviewProblem> {
   for (const { id, address, newcomer } of duplicates)

@@ -2,9 +2,9 @@
  * Finds the shared subscriptions that have recently ended and dropped messages. The replicated state forgets
  * when a group ended as soon as a worker returns, so each process watches the counts of drops.
  */
-import type { Machine } from "../../../state-machine/machine.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
-import { HOUR_MS } from "./problems.js";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
+import { HOUR_MS } from "./problems.ts";
 
 interface Seen {
   /** The group's count of the messages that its workers left behind. */

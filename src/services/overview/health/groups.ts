@@ -1,14 +1,14 @@
 /** Pure functions that report the health of shared subscriptions, which are also called groups, for GET /overview. */
-import { formatCount } from "../../../../common/format.js";
-import { endCauseText } from "../../../../common/group-texts.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
-import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.js";
-import type { Lag, OverviewProblem } from "../base/report.js";
-import { type LagTable, NO_LAG } from "../statistics/lags.js";
-import type { GroupEndings } from "./group-endings.js";
-import { HIGH, HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.js";
+import { formatCount } from "../../../../common/format.ts";
+import { endCauseText } from "../../../../common/group-texts.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
+import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.ts";
+import type { Lag, OverviewProblem } from "../base/report.ts";
+import { type LagTable, NO_LAG } from "../statistics/lags.ts";
+import type { GroupEndings } from "./group-endings.ts";
+import { HIGH, HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.ts";
 
 /** The most groups that are named for each kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;

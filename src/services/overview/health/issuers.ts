@@ -1,9 +1,9 @@
 /** Reports the issuers whose users are not kept apart, which releases before 2.0 accepted without asking. */
-import type { AccessRules } from "../../../base/access/rules.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import { collisionCommands, collisionsOf, describeCollision } from "../../security/issuer-collisions.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem } from "./problems.js";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { collisionCommands, collisionsOf, describeCollision } from "../../security/issuer-collisions.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem } from "./problems.ts";
 
 const COLLISIONS_MAX = 20;
 

@@ -2,11 +2,11 @@
  * Lists the resource limits of the replicated state and of a single node, each with its current usage and
  * advice on what to do when it is reached.
  */
-import { SYSTEM_TOPICS, type TopicPool } from "../../../base/topic-names/topic-pool.js";
-import type { Evictor } from "../../../replica/admission/pending-evictions.js";
-import { FEATURES } from "../../../state-machine/features.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { LimitUsage } from "./problems.js";
+import { SYSTEM_TOPICS, type TopicPool } from "../../../base/topic-names/topic-pool.ts";
+import type { Evictor } from "../../../replica/admission/pending-evictions.ts";
+import { FEATURES } from "../../../state-machine/features.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { LimitUsage } from "./problems.ts";
 
 const POOL_OF_SUBJECT: Readonly<Record<string, TopicPool>> = {
   topics: "topics",

@@ -4,8 +4,8 @@
  * would carry large packets, and a fault of the leader would look the same as one of its follower.
  */
 
-import type { NodeLinks } from "../../../replica/peers/node-query.js";
-import { isEdge } from "../../../state-machine/effects.js";
+import type { NodeLinks } from "../../../replica/peers/node-query.ts";
+import { isEdge } from "../../../state-machine/effects.ts";
 
 const QUERY = "link-probe";
 /** The padding is longer than the 1,500 bytes of an Ethernet packet. */

@@ -1,8 +1,8 @@
 /** Reports the bad links between members, and finds the member that they have in common. */
-import type { MembershipView } from "../../../replica/broker.js";
-import type { OverviewProblem } from "../base/report.js";
-import { areLinked, isStuckStarting, type MemberView, type ViewsByMember } from "../members/member-views.js";
-import { problem } from "./problems.js";
+import type { MembershipView } from "../../../replica/broker.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { areLinked, isStuckStarting, type MemberView, type ViewsByMember } from "../members/member-views.ts";
+import { problem } from "./problems.ts";
 
 /** A connection that was lost this often within a minute is unstable. A restart loses it only once. */
 export const UNSTABLE_LOSSES = 3;

@@ -1,8 +1,8 @@
 /** Reports the fields that alarm rules watch and that devices have stopped sending. */
-import { fieldNameOf } from "../../../state-machine/alarms/alarm-message.js";
-import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem, whole } from "./problems.js";
+import { fieldNameOf } from "../../../state-machine/alarms/alarm-message.ts";
+import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem, whole } from "./problems.ts";
 
 const TOPICS_NAMED_MAX = 5;
 

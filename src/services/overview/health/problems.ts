@@ -9,11 +9,11 @@ import {
   formatSpan,
   quoted,
   shellPrintfExpression,
-} from "../../../../common/format.js";
-import { ANONYMOUS } from "../../../base/access/model.js";
-import type { MemoryUse } from "../../../base/limits/limits.js";
-import { isEdge, nodeOfProcess, nodeOfWorker } from "../../../state-machine/effects.js";
-import type { ClientRow, Lag, NodeReport, OverviewProblem } from "../base/report.js";
+} from "../../../../common/format.ts";
+import { ANONYMOUS } from "../../../base/access/model.ts";
+import type { MemoryUse } from "../../../base/limits/limits.ts";
+import { isEdge, nodeOfProcess, nodeOfWorker } from "../../../state-machine/effects.ts";
+import type { ClientRow, Lag, NodeReport, OverviewProblem } from "../base/report.ts";
 
 /**
  * The cluster overview shows a warning when more than this fraction of a disk, of memory or of a limit is in

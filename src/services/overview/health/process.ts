@@ -1,14 +1,14 @@
 /** Reports a process that is short of CPU or file descriptors, whose clock is wrong, or whose log is not read. */
-import { formatSpan } from "../../../../common/format.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { LogCondition } from "../../../base/runtime/log-output.js";
-import { openDescriptors } from "../../../base/runtime/metrics.js";
-import { openFilesMax } from "../../../base/runtime/open-files.js";
-import type { Stall } from "../../../base/runtime/stall-sensor.js";
-import type { OverviewProblem } from "../base/report.js";
-import { cached } from "../base/throttled.js";
-import { forScrapes } from "../statistics/lags.js";
-import { HIGH, problem, whole } from "./problems.js";
+import { formatSpan } from "../../../../common/format.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { LogCondition } from "../../../base/runtime/log-output.ts";
+import { openDescriptors } from "../../../base/runtime/metrics.ts";
+import { openFilesMax } from "../../../base/runtime/open-files.ts";
+import type { Stall } from "../../../base/runtime/stall-sensor.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { cached } from "../base/throttled.ts";
+import { forScrapes } from "../statistics/lags.ts";
+import { HIGH, problem, whole } from "./problems.ts";
 
 /**
  * A process is busy if, within a minute, stalls of over `stallMs` number at least `count` and last `totalMs`

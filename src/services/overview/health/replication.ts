@@ -1,9 +1,9 @@
 /** Reports a member that cannot keep up with the Raft log, and a cluster that keeps changing its leader. */
-import { formatSpan } from "../../../../common/format.js";
-import type { NodeStatus } from "../../../replica/broker.js";
-import type { OverviewProblem } from "../base/report.js";
-import type { History } from "../statistics/history.js";
-import { MINUTE_MS, problem, whole } from "./problems.js";
+import { formatSpan } from "../../../../common/format.ts";
+import type { NodeStatus } from "../../../replica/broker.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import type { History } from "../statistics/history.ts";
+import { MINUTE_MS, problem, whole } from "./problems.ts";
 
 const BEHIND_ENTRIES_MAX = 10_000;
 /** More than `count` changes within `spanMs` are a problem, until there has been none for `calmMs`. */

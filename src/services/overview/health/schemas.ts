@@ -1,10 +1,10 @@
 /** Reports the schemas that have recently refused a publish, whose publisher may not have been told. */
-import { formatCount } from "../../../../common/format.js";
-import { publisherText } from "../../../../common/schemas.js";
-import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.js";
-import type { StoredSchema } from "../../../state-machine/schemas/schemas.js";
-import type { OverviewProblem } from "../base/report.js";
-import { MINUTE_MS, problem } from "./problems.js";
+import { formatCount } from "../../../../common/format.ts";
+import { publisherText } from "../../../../common/schemas.ts";
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.ts";
+import type { StoredSchema } from "../../../state-machine/schemas/schemas.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { MINUTE_MS, problem } from "./problems.ts";
 
 const RECENT_MS = 15 * MINUTE_MS;
 

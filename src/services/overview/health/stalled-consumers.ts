@@ -2,10 +2,10 @@
  * Finds the consumers that have work but finish none of it. The replicated state counts finished jobs without
  * recording when they were finished, so each process watches those counts, from its own start.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
-import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import { MINUTE_MS } from "./problems.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import { MINUTE_MS } from "./problems.ts";
 
 export const STALLED_MS = 15 * MINUTE_MS;
 

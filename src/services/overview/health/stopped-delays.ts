@@ -3,12 +3,12 @@
  * was deleted or their publisher lost permission. They still show a normal next due time, so an operator
  * would not notice otherwise.
  */
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { type DelayedView, STOP_REASONS, type StopReason } from "../../../state-machine/delays/delay-view.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem, whole } from "./problems.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { type DelayedView, STOP_REASONS, type StopReason } from "../../../state-machine/delays/delay-view.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem, whole } from "./problems.ts";
 
 /**
  * How long the list of delayed messages that cannot be published is cached. Building it may scan a million

@@ -1,7 +1,7 @@
 /** Reports an overdue backup, and backlogs that threaten to fill a disk. */
-import { escaped, formatBytes, formatSpan } from "../../../../common/format.js";
-import type { OverviewProblem } from "../base/report.js";
-import { type DiskUse, HOUR_MS, problem } from "./problems.js";
+import { escaped, formatBytes, formatSpan } from "../../../../common/format.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { type DiskUse, HOUR_MS, problem } from "./problems.ts";
 
 /** This suits daily backups, and gives each two hours to finish. */
 const BACKUP_AGE_MS_MAX = 26 * HOUR_MS;

@@ -1,8 +1,8 @@
 /** Reports a node that has refused requests or dropped messages in the last minute. */
-import { formatCount } from "../../../../common/format.js";
-import type { OverviewProblem } from "../base/report.js";
-import type { History } from "../statistics/history.js";
-import { MINUTE_MS, problem, whole } from "./problems.js";
+import { formatCount } from "../../../../common/format.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import type { History } from "../statistics/history.ts";
+import { MINUTE_MS, problem, whole } from "./problems.ts";
 
 /**
  * In how many of the last minute's samples a node must have refused requests to count as overloaded. A single

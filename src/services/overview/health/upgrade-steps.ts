@@ -2,17 +2,17 @@
  * Reports the commands that programs need because of the access rules of cluster version 12. They come from the
  * requests that each process has seen, and from the stored consumers and schedules.
  */
-import { quoted, shellPrintfExpression } from "../../../../common/format.js";
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Identity } from "../../../base/access/model.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import { identityIn } from "../../../state-machine/delays/delay-records.js";
-import { PendingPublish } from "../../../state-machine/delays/delays.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import { commandsOf, lacksWorkers, readerSteps, type Step } from "../../consumers/worker-steps.js";
-import type { OverviewProblem } from "../base/report.js";
-import { problem, whole } from "./problems.js";
+import { quoted, shellPrintfExpression } from "../../../../common/format.ts";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
+import { identityIn } from "../../../state-machine/delays/delay-records.ts";
+import { PendingPublish } from "../../../state-machine/delays/delays.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import { commandsOf, lacksWorkers, readerSteps, type Step } from "../../consumers/worker-steps.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { problem, whole } from "./problems.ts";
 
 /**
  * How long the steps that follow from the state are cached, since finding them may scan a million delayed

@@ -3,9 +3,9 @@
  * views, so that it is the same at every node. A member responds even while it is still starting.
  */
 import * as z from "zod";
-import { ClusterError } from "../../../../cluster/base/errors.js";
-import type { RaftNode } from "../../../../cluster/node.js";
-import { isConnected, type PeerView } from "../../../../cluster/transport/transport.js";
+import { ClusterError } from "../../../../cluster/base/errors.ts";
+import type { RaftNode } from "../../../../cluster/node.ts";
+import { isConnected, type PeerView } from "../../../../cluster/transport/transport.ts";
 
 const METHOD = "member-view";
 /** A member that lacks this much of the log could not acknowledge a write in time if the quorum needed it. */

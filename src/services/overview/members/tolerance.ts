@@ -1,6 +1,6 @@
 /** Computes how many more members may fail before the cluster stops accepting writes. */
 import * as z from "zod";
-import { areLinked, canAcknowledge, type ViewsByMember } from "./member-views.js";
+import { areLinked, canAcknowledge, type ViewsByMember } from "./member-views.ts";
 
 export const toleranceSchema = z
   .object({

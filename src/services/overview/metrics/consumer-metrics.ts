@@ -2,13 +2,13 @@
  * Consumer metrics. They are derived from the replicated state, so all nodes report nearly the same values.
  */
 
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
-import { CONSUMER_STATES } from "../base/report.js";
-import { stateOf, topConsumers } from "../health/consumers.js";
-import type { StalledConsumers } from "../health/stalled-consumers.js";
-import type { Lags } from "../statistics/lags.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.ts";
+import { CONSUMER_STATES } from "../base/report.ts";
+import { stateOf, topConsumers } from "../health/consumers.ts";
+import type { StalledConsumers } from "../health/stalled-consumers.ts";
+import type { Lags } from "../statistics/lags.ts";
 
 /**
  * The maximum number of consumers for which a node exports individual time series. If there are more,

@@ -2,9 +2,9 @@
  * The metrics of what goes wrong in shared subscriptions. They are sums over all groups, because a group's name
  * includes a filter that the reader of the metrics may not be allowed to see.
  */
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
-import { withheldIn } from "../../shares/group-status.js";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
+import { withheldIn } from "../../shares/group-status.ts";
 
 const GAUGES: readonly (readonly [name: string, help: string, read: (group: SharedGroupView) => number])[] = [
   [

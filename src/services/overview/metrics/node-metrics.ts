@@ -2,16 +2,16 @@
  * Produces the GET /metrics output for edges and for nodes with worker processes, using the same metric names
  * and labels as a single-process node.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.ts";
 import {
   type Combine,
   combined,
   type Numbers,
   type ProcessStats,
   WorkerTally,
-} from "../statistics/worker-tally.js";
+} from "../statistics/worker-tally.ts";
 
 /**
  * Matches the metrics that only cluster members export. An edge has no log or store and is never the leader,

@@ -1,11 +1,11 @@
 /** Exports the overview's problems as metrics, on which the rules in docker/alerts.yml are based. */
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.js";
-import { nodeOfProcess } from "../../../state-machine/effects.js";
-import type { OverviewProblem } from "../base/report.js";
-import { cached } from "../base/throttled.js";
-import type { Overview } from "../overview.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.ts";
+import { nodeOfProcess } from "../../../state-machine/effects.ts";
+import type { OverviewProblem } from "../base/report.ts";
+import { cached } from "../base/throttled.ts";
+import type { Overview } from "../overview.ts";
 
 /** How long a list of problems is reused, so that frequent scrapes cannot flood the other nodes with queries. */
 const KEEP_MS = 1_000;

@@ -2,16 +2,16 @@
  * Describes a consumer's messages that are only on disk, as sums and differences of unread counts. Its lag has
  * those that it may deliver. Those that wait for a permission are counted apart, because they may wait for good.
  */
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
+import { filterMatches } from "../../../base/topic-names/topic-name.ts";
 import {
   intersection,
   NO_FILTERS,
   readableBy,
   type TopicSet,
-} from "../../../state-machine/consumers/consumer-permissions.js";
-import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import { type Cursors, DENIED } from "./unread.js";
+} from "../../../state-machine/consumers/consumer-permissions.ts";
+import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import { type Cursors, DENIED } from "./unread.ts";
 
 /** One count of unread messages, which is added to or subtracted from the figure of the consumer `name`. */
 export interface Term {

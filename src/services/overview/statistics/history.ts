@@ -2,13 +2,13 @@
  * Records one hour of rates and latencies for this node and its workers, computed from changes in its
  * metrics.
  */
-import type { Clock } from "../../../base/runtime/clock.js";
-import { LATENCY_BUCKETS } from "../../../base/runtime/latencies.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import type { NodeLinks } from "../../../replica/peers/node-query.js";
-import type { HistoryPoint } from "../base/report.js";
-import { type Meters, rounded, STEP_MS } from "./meters.js";
-import { combined, type Numbers, type ProcessStats, WorkerTally } from "./worker-tally.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { LATENCY_BUCKETS } from "../../../base/runtime/latencies.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import type { NodeLinks } from "../../../replica/peers/node-query.ts";
+import type { HistoryPoint } from "../base/report.ts";
+import { type Meters, rounded, STEP_MS } from "./meters.ts";
+import { combined, type Numbers, type ProcessStats, WorkerTally } from "./worker-tally.ts";
 
 export interface HistorySources {
   readonly metrics: Pick<Metrics, "values" | "valuesBy">;

@@ -3,12 +3,12 @@
  * stays idle until it changes, or until a topic that matches one of its filters gets a message.
  */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
-import { TopicTrie } from "../../../base/topic-names/topic-trie.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
-import type { Meters } from "./meters.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.ts";
+import { TopicTrie } from "../../../base/topic-names/topic-trie.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { Session } from "../../../state-machine/sessions/session-view.ts";
+import type { Meters } from "./meters.ts";
 
 /** Limits the index of filters, each of which takes up to about 120 bytes. Further sessions are counted each time. */
 const FILTERS_MAX = 250_000;

@@ -3,21 +3,21 @@
  * only.
  */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { highest, RANKED_PER_CHECK } from "../../../../common/top-n.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
-import type { Filter } from "../../../topics/filter-set.js";
-import { clientKey, type Lag } from "../base/report.js";
-import { throttled } from "../base/throttled.js";
-import { lagSumOf, type Term, withheldSumOf } from "./consumer-terms.js";
-import { IdleSessions } from "./idle-sessions.js";
-import { type Metered, rounded } from "./meters.js";
-import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./unread.js";
-import { UnreadAtMember } from "./unread-at-member.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { highest, RANKED_PER_CHECK } from "../../../../common/top-n.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.ts";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.ts";
+import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.ts";
+import type { Filter } from "../../../topics/filter-set.ts";
+import { clientKey, type Lag } from "../base/report.ts";
+import { throttled } from "../base/throttled.ts";
+import { lagSumOf, type Term, withheldSumOf } from "./consumer-terms.ts";
+import { IdleSessions } from "./idle-sessions.ts";
+import { type Metered, rounded } from "./meters.ts";
+import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./unread.ts";
+import { UnreadAtMember } from "./unread-at-member.ts";
 
 /**
  * A subscription's topic filter, and the part of the message stream to which it applies. `since` and `until`

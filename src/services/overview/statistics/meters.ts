@@ -3,10 +3,10 @@
  * ones use no memory or CPU.
  */
 
-import { highest } from "../../../../common/top-n.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { ClientName, Rates } from "../base/report.js";
+import { highest } from "../../../../common/top-n.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { ClientName, Rates } from "../base/report.ts";
 
 /** The sampling interval. Rates are averaged over the current interval and the previous one. */
 export const STEP_MS = 5_000;

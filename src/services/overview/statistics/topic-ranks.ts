@@ -1,12 +1,12 @@
 /** Finds the topics with the highest rates or stored sizes, without measuring those that cannot be among them. */
 
-import { systemScheduler } from "../../../../common/scheduler.js";
-import { RANKED_PER_CHECK } from "../../../../common/top-n.js";
-import { isImportedTopic } from "../../../base/topic-names/imported-topic.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { TopicRef } from "../../../state-machine/message.js";
-import type { ReadableStore, SizeFigure } from "../../../store/message-store.js";
-import type { Meters } from "./meters.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import { RANKED_PER_CHECK } from "../../../../common/top-n.ts";
+import { isImportedTopic } from "../../../base/topic-names/imported-topic.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { TopicRef } from "../../../state-machine/message.ts";
+import type { ReadableStore, SizeFigure } from "../../../store/message-store.ts";
+import type { Meters } from "./meters.ts";
 
 export interface TopicSearch {
   readonly figure: "messagesIn" | "bytesIn" | SizeFigure;

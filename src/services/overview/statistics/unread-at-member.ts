@@ -3,8 +3,8 @@
  * store.
  */
 import * as z from "zod";
-import { MY_MEMBER, type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.js";
-import type { Cursors, Unread, UnreadCounter } from "./unread.js";
+import { MY_MEMBER, type NodeLinks, NodeQuery } from "../../../replica/peers/node-query.ts";
+import type { Cursors, Unread, UnreadCounter } from "./unread.ts";
 
 const kind = {
   name: "unread",

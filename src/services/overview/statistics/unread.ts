@@ -5,15 +5,15 @@
  * store read to find its first unread message, and the result is cached. If there are too many topics, or the
  * reads take too long, the count is estimated and marked as such.
  */
-import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
-import { TopicTrie } from "../../../base/topic-names/topic-trie.js";
-import type { Machine } from "../../../state-machine/machine.js";
-import type { Topic } from "../../../state-machine/topics/topics.js";
-import type { ReadableStore, TopicSelection } from "../../../store/message-store.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import type { Meters } from "./meters.js";
+import { systemScheduler } from "../../../../common/scheduler.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { filterMatches } from "../../../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../../base/topic-names/topic-trie.ts";
+import type { Machine } from "../../../state-machine/machine.ts";
+import type { Topic } from "../../../state-machine/topics/topics.ts";
+import type { ReadableStore, TopicSelection } from "../../../store/message-store.ts";
+import { FilterSet } from "../../../topics/filter-set.ts";
+import type { Meters } from "./meters.ts";
 
 export interface UnreadSources {
   /**

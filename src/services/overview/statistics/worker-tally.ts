@@ -1,7 +1,7 @@
 /** Aggregates statistics across a node's worker processes. A node without workers sends no queries. */
 import * as z from "zod";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.js";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { type NodeLinks, NodeQuery, workersOf } from "../../../replica/peers/node-query.ts";
 
 export type Numbers = Readonly<Record<string, number>>;
 

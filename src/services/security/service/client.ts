@@ -2,14 +2,14 @@
  * Sends single requests to a login service. Enforces the timeout, validates the response, and counts and logs
  * failures.
  */
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import { JangadaError } from "../../../base/errors.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { LoginQuestion } from "../login-question.js";
-import { quotesSecret } from "../login-request.js";
-import { NoResponse } from "./login-url.js";
-import { InvalidResponse, parseServiceIdentity, type ServiceIdentity } from "./response.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { LoginQuestion } from "../login-question.ts";
+import { quotesSecret } from "../login-request.ts";
+import { NoResponse } from "./login-url.ts";
+import { InvalidResponse, parseServiceIdentity, type ServiceIdentity } from "./response.ts";
 
 export interface LoginServiceClientOptions {
   /** Calls the login service: either the embedding program's `authenticate` function or `LoginUrl.ask`. */

@@ -5,16 +5,16 @@
 
 import { createHmac, randomBytes } from "node:crypto";
 import { LRUCache } from "lru-cache";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import type { Metrics } from "../../../base/runtime/metrics.js";
-import { createAuthCache } from "../auth-cache.js";
-import { AuthenticationQueue, tooManyAuthentications } from "../authentication-queue.js";
-import { GuessLimiter, sourceOf } from "../guess-limiter.js";
-import type { LoginQuestion } from "../login-question.js";
-import { allFiltersOf } from "../own-grants.js";
-import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./client.js";
-import type { ServiceIdentity } from "./response.js";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import type { Metrics } from "../../../base/runtime/metrics.ts";
+import { createAuthCache } from "../auth-cache.ts";
+import { AuthenticationQueue, tooManyAuthentications } from "../authentication-queue.ts";
+import { GuessLimiter, sourceOf } from "../guess-limiter.ts";
+import type { LoginQuestion } from "../login-question.ts";
+import { allFiltersOf } from "../own-grants.ts";
+import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./client.ts";
+import type { ServiceIdentity } from "./response.ts";
 
 export interface Verdicts {
   /**

@@ -3,17 +3,17 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
-import { systemCode } from "../../../../common/errors.js";
-import { ConfigError } from "../../../base/errors.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import { readBody, roundTrip } from "../../../base/runtime/http-request.js";
-import { urgentLookup } from "../../../base/runtime/resolver.js";
-import { isLoopback } from "../../../config/hosts.js";
-import { readLoginSecret } from "../../../config/secret-file.js";
-import type { ServeConfig } from "../../../config/serve-config.js";
-import { trustedPems } from "../authorities.js";
-import type { LoginQuestion } from "../login-question.js";
-import { InvalidResponse } from "./response.js";
+import { systemCode } from "../../../../common/errors.ts";
+import { ConfigError } from "../../../base/errors.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import { readBody, roundTrip } from "../../../base/runtime/http-request.ts";
+import { urgentLookup } from "../../../base/runtime/resolver.ts";
+import { isLoopback } from "../../../config/hosts.ts";
+import { readLoginSecret } from "../../../config/secret-file.ts";
+import type { ServeConfig } from "../../../config/serve-config.ts";
+import { trustedPems } from "../authorities.ts";
+import type { LoginQuestion } from "../login-question.ts";
+import { InvalidResponse } from "./response.ts";
 
 /**
  * The idle timeout for keep-alive connections to the login service. Servers close idle connections after 5 s

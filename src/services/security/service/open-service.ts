@@ -3,15 +3,15 @@
  * `--login-url`.
  */
 
-import { ConfigError } from "../../../base/errors.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import { systemClock } from "../../../base/runtime/clock.js";
-import { givenMemory } from "../../../base/runtime/given-memory.js";
-import type { ServeConfig } from "../../../config/serve-config.js";
-import type { Authenticate } from "../login-question.js";
-import type { LoginServiceClientOptions } from "./client.js";
-import { LoginService } from "./login-service.js";
-import { LoginUrl } from "./login-url.js";
+import { ConfigError } from "../../../base/errors.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import { systemClock } from "../../../base/runtime/clock.ts";
+import { givenMemory } from "../../../base/runtime/given-memory.ts";
+import type { ServeConfig } from "../../../config/serve-config.ts";
+import type { Authenticate } from "../login-question.ts";
+import type { LoginServiceClientOptions } from "./client.ts";
+import { LoginService } from "./login-service.ts";
+import { LoginUrl } from "./login-url.ts";
 
 export type ServiceSource = Pick<LoginUrl, "warnings" | "close"> & Pick<LoginServiceClientOptions, "ask">;
 

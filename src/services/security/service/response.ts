@@ -3,11 +3,11 @@
  * password.
  */
 import * as z from "zod";
-import { isUserName } from "../../../base/access/check.js";
-import type { Identity, OwnGrants } from "../../../base/access/model.js";
-import { authenticationLimits } from "../../../base/limits/limits.js";
-import { grantListSchema, grantWarnings, isOversized, ownGrantsOf, TOO_MANY } from "../own-grants.js";
-import { conferredGroups } from "../token-claims.js";
+import { isUserName } from "../../../base/access/check.ts";
+import type { Identity, OwnGrants } from "../../../base/access/model.ts";
+import { authenticationLimits } from "../../../base/limits/limits.ts";
+import { grantListSchema, grantWarnings, isOversized, ownGrantsOf, TOO_MANY } from "../own-grants.ts";
+import { conferredGroups } from "../token-claims.ts";
 
 /** The fields of a client's identity that the login service determines. */
 export type ServiceIdentity = Pick<Identity, "user" | "groups" | "expiresAtMs"> & {

@@ -3,16 +3,16 @@
  * command that enables such logins for the whole cluster. Until then, the state machine would reject the
  * service's users.
  */
-import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { Logger } from "../../../base/runtime/logger.js";
-import type { NodeBroker } from "../../../replica/broker.js";
-import { newSigningKey } from "../cookies.js";
-import type { LoginQuestion } from "../login-question.js";
-import type { Verdicts } from "./login-service.js";
-import type { ServiceIdentity } from "./response.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import type { Logger } from "../../../base/runtime/logger.ts";
+import type { NodeBroker } from "../../../replica/broker.ts";
+import { newSigningKey } from "../cookies.ts";
+import type { LoginQuestion } from "../login-question.ts";
+import type { Verdicts } from "./login-service.ts";
+import type { ServiceIdentity } from "./response.ts";
 
 const RETRY_MS = 1_000;
 

@@ -5,8 +5,8 @@
  * Workers do not cache results. A cached password would be accepted without consulting that limit, so a
  * blocked attacker could keep guessing.
  */
-import { isGeneratedPassword, type Passwords } from "../password-checker.js";
-import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-requests.js";
+import { isGeneratedPassword, type Passwords } from "../password-checker.ts";
+import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-requests.ts";
 
 export interface PasswordCheckRequest {
   readonly user: string;

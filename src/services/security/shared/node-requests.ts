@@ -2,9 +2,9 @@
  * Authentication requests from a worker to its node's main process. Errors are returned as values, with their
  * codes.
  */
-import { type ErrorCode, JangadaError } from "../../../base/errors.js";
-import { AuthenticationQueue } from "../authentication-queue.js";
-import { sourceOf } from "../guess-limiter.js";
+import { type ErrorCode, JangadaError } from "../../../base/errors.ts";
+import { AuthenticationQueue } from "../authentication-queue.ts";
+import { sourceOf } from "../guess-limiter.ts";
 
 export type AuthenticationResponse<Verdict> =
   | { readonly verdict: Verdict }

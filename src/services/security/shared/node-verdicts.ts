@@ -2,10 +2,10 @@
  * Lets a worker query the login service through its node's main process. Only that process has the
  * `authenticate` function, and the cache, rate limits and concurrency limit then apply to the whole node.
  */
-import type { LoginQuestion } from "../login-question.js";
-import type { Verdicts } from "../service/login-service.js";
-import type { ServiceIdentity } from "../service/response.js";
-import { type AuthenticationResponse, NodeRequests } from "./node-requests.js";
+import type { LoginQuestion } from "../login-question.ts";
+import type { Verdicts } from "../service/login-service.ts";
+import type { ServiceIdentity } from "../service/response.ts";
+import { type AuthenticationResponse, NodeRequests } from "./node-requests.ts";
 
 export function nodeVerdicts(
   ask: (question: LoginQuestion) => Promise<AuthenticationResponse<ServiceIdentity | null>>,

@@ -2,10 +2,10 @@
  * Tracks the total usage of users with limits across all processes of a node with workers. Each process
  * reports its own usage to this ledger (see usage-reporter.ts).
  */
-import type { UserLimits } from "../../../base/access/model.js";
-import { limits as ceilings } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { ACCOUNTS_CACHED, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUsage } from "../usage.js";
+import type { UserLimits } from "../../../base/access/model.ts";
+import { limits as ceilings } from "../../../base/limits/limits.ts";
+import type { Clock } from "../../../base/runtime/clock.ts";
+import { ACCOUNTS_CACHED, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUsage } from "../usage.ts";
 
 /** One process's report of one user's resource usage. */
 export interface UsageReport {

@@ -6,9 +6,9 @@
  * the process charges its local copy of the user's rate limit, reports the total shortly afterwards, and
  * learns from the response what the other processes have used.
  */
-import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { type Counts, fits, NONE, type UsageSharing, type UserAccount } from "../usage.js";
-import type { UsageReport, UsageResponse } from "./usage-ledger.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.ts";
+import { type Counts, fits, NONE, type UsageSharing, type UserAccount } from "../usage.ts";
+import type { UsageReport, UsageResponse } from "./usage-ledger.ts";
 
 export interface UsageReporterOptions extends Pick<UsageSharing, "limited" | "rowsElsewhere"> {
   /**

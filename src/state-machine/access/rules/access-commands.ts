@@ -3,18 +3,18 @@
  * same stream position.
  */
 
-import { addsRule, problemOfChange } from "../../../base/access/check.js";
-import type { AccessChange, AccessGrant } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { limits } from "../../../base/limits/limits.js";
-import { SAFE_ACCESS_SINCE } from "../../cluster-version.js";
-import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
-import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
-import { restrictToPermissions } from "../../sessions/rules/subscription-commands.js";
-import type { SessionState } from "../../sessions/session-state.js";
-import type { State } from "../../state.js";
-import type { ChangeAccessCommand, LogOutCommand } from "../commands.js";
+import { addsRule, problemOfChange } from "../../../base/access/check.ts";
+import type { AccessChange, AccessGrant } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
+import { dropDelaysOf } from "../../delays/rules/delay-commands.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
+import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.ts";
+import { restrictToPermissions } from "../../sessions/rules/subscription-commands.ts";
+import type { SessionState } from "../../sessions/session-state.ts";
+import type { State } from "../../state.ts";
+import type { ChangeAccessCommand, LogOutCommand } from "../commands.ts";
 
 export function applyChangeAccess(
   state: State,

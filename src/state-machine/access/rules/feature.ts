@@ -3,13 +3,13 @@
  * src/base/access/ derives permissions from them.
  */
 
-import { addsRule } from "../../../base/access/check.js";
-import type { Identity } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
-import { limits } from "../../../base/limits/limits.js";
-import { CLOCK_LEADS_SINCE, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.js";
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import { COSTS } from "../../footprint.js";
+import { addsRule } from "../../../base/access/check.ts";
+import type { Identity } from "../../../base/access/model.ts";
+import type { AccessRules } from "../../../base/access/rules.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { CLOCK_LEADS_SINCE, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.ts";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { COSTS } from "../../footprint.ts";
 import {
   CHANGE_ACCESS_CODEC,
   LOG_OUT_CODEC,
@@ -17,10 +17,10 @@ import {
   RESTORE_TOKENS_CODEC,
   REVOKE_CERTIFICATES_CODEC,
   REVOKE_TOKENS_CODEC,
-} from "../codec.js";
-import type { AccessCommand } from "../commands.js";
-import { revocationCost } from "../revocation-records.js";
-import { applyChangeAccess, applyLogOut, isAddition } from "./access-commands.js";
+} from "../codec.ts";
+import type { AccessCommand } from "../commands.ts";
+import { revocationCost } from "../revocation-records.ts";
+import { applyChangeAccess, applyLogOut, isAddition } from "./access-commands.ts";
 import {
   applyRestoreTokens,
   applyRevokeCertificates,
@@ -28,8 +28,8 @@ import {
   delayedPublishers,
   endRevocations,
   sinceOfRestore,
-} from "./revocation-commands.js";
-import { applyObserveToken } from "./token-observation.js";
+} from "./revocation-commands.ts";
+import { applyObserveToken } from "./token-observation.ts";
 
 interface AccessQueries {
   readonly access: AccessRules;

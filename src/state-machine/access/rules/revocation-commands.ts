@@ -1,22 +1,22 @@
 /** Applies the commands that revoke and restore tokens and certificates, and ends the revocations whose time is over. */
 
-import { isName, isUserName } from "../../../base/access/check.js";
-import type { CertificateId, Identity } from "../../../base/access/model.js";
+import { isName, isUserName } from "../../../base/access/check.ts";
+import type { CertificateId, Identity } from "../../../base/access/model.ts";
 import {
   ANY_CA,
   isTargetOf,
   type Revocation,
   SEVERAL_CERTIFICATES,
   targetOfCertificate,
-} from "../../../base/access/revocations.js";
-import { limits } from "../../../base/limits/limits.js";
-import { utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.js";
-import { identityIn } from "../../delays/delay-records.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
-import { discardWill, displace, loseConnections } from "../../sessions/rules/session-lifecycle.js";
-import type { State } from "../../state.js";
-import type { RestoreTokensCommand, RevokeCertificatesCommand, RevokeTokensCommand } from "../commands.js";
+} from "../../../base/access/revocations.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { utf8Bytes } from "../../../base/topic-names/topic-name.ts";
+import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.ts";
+import { identityIn } from "../../delays/delay-records.ts";
+import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
+import { discardWill, displace, loseConnections } from "../../sessions/rules/session-lifecycle.ts";
+import type { State } from "../../state.ts";
+import type { RestoreTokensCommand, RevokeCertificatesCommand, RevokeTokensCommand } from "../commands.ts";
 
 /** A revocation for more than 3,000 years never ends, which keeps its time within what a record can hold. */
 const DURATION_MS_MAX = 1e14;

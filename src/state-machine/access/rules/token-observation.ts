@@ -1,8 +1,8 @@
 /** Applies the command with which a node reports what it has observed of an issuer's tokens. */
-import { CLOCK_LEADS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { ObserveTokenCommand } from "../commands.js";
+import { CLOCK_LEADS_SINCE } from "../../cluster-version.ts";
+import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { ObserveTokenCommand } from "../commands.ts";
 
 /** A longer lead is stored as a year, so that the observation ends. */
 export const LEAD_MS_MAX = 365 * 86_400_000;

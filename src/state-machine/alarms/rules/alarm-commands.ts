@@ -1,24 +1,24 @@
 /** Applies the commands that change alarm rules, and publishes alarm messages. */
 
-import { filterMatches, isStoredName, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
-import { createMessage } from "../../message.js";
-import { BROKER_PUBLISHER } from "../../publisher.js";
-import type { State } from "../../state.js";
-import { applyPublish } from "../../topics/rules/publish.js";
-import { createTopic } from "../../topics/rules/topic-commands.js";
-import { NO_RETENTION } from "../../topics/topic-records.js";
-import { isRaising } from "../alarm-message.js";
-import type { UnsentAlarms } from "../alarm-records.js";
-import type { AlarmRule } from "../alarm-rule.js";
+import { filterMatches, isStoredName, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
+import { createMessage } from "../../message.ts";
+import { BROKER_PUBLISHER } from "../../publisher.ts";
+import type { State } from "../../state.ts";
+import { applyPublish } from "../../topics/rules/publish.ts";
+import { createTopic } from "../../topics/rules/topic-commands.ts";
+import { NO_RETENTION } from "../../topics/topic-records.ts";
+import { isRaising } from "../alarm-message.ts";
+import type { UnsentAlarms } from "../alarm-records.ts";
+import type { AlarmRule } from "../alarm-rule.ts";
 import type {
   ForgetTopicCommand,
   MuteAlarmCommand,
   SetAlarmCommand,
   WatchTopicsCommand,
-} from "../commands.js";
-import { ALARM_LIMITS } from "../commands.js";
-import { isSameSettings, problemOfAlarm } from "../criteria.js";
+} from "../commands.ts";
+import { ALARM_LIMITS } from "../commands.ts";
+import { isSameSettings, problemOfAlarm } from "../criteria.ts";
 
 /**
  * The number of alarm messages per log entry after which the remaining alarms wait for the next entry. It

@@ -1,9 +1,9 @@
 /** Declares the alarms feature: its commands, timers and metrics. */
 
-import { DONE } from "../../effects.js";
-import { type Feature, type GrowthRules, isAdmin, NO_GROWTH, type RefusalObserver } from "../../feature.js";
-import type { AlarmRule } from "../alarm-rule.js";
-import type { AlarmsView } from "../alarms.js";
+import { DONE } from "../../effects.ts";
+import { type Feature, type GrowthRules, isAdmin, NO_GROWTH, type RefusalObserver } from "../../feature.ts";
+import type { AlarmRule } from "../alarm-rule.ts";
+import type { AlarmsView } from "../alarms.ts";
 import {
   FORGET_TOPIC_CODEC,
   MUTE_ALARM_CODEC,
@@ -11,10 +11,10 @@ import {
   RESTART_SILENCES_CODEC,
   SET_ALARM_CODEC,
   WATCH_TOPICS_CODEC,
-} from "../codec.js";
-import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.js";
-import { alarmRuleCost } from "../costs.js";
-import { silencesOf } from "../silences.js";
+} from "../codec.ts";
+import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.ts";
+import { alarmRuleCost } from "../costs.ts";
+import { silencesOf } from "../silences.ts";
 import {
   applyForget,
   applyMute,
@@ -23,8 +23,8 @@ import {
   applyWatch,
   sendAlarms,
   withRule,
-} from "./alarm-commands.js";
-import { SilenceRestarter } from "./silence-restarter.js";
+} from "./alarm-commands.ts";
+import { SilenceRestarter } from "./silence-restarter.ts";
 
 const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
   disk: () => "takes",

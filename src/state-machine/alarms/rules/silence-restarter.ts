@@ -3,11 +3,11 @@
  * Rejected writes never reach the state machine, so it would conclude that the devices had stopped. This
  * submits commands that restart the alarms' timers for the affected users. It holds no replicated state.
  */
-import type { RefusalObserver } from "../../feature.js";
-import type { Needs } from "../../needs.js";
-import type { AlarmsView } from "../alarms.js";
-import type { RestartSilencesCommand } from "../commands.js";
-import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../silences.js";
+import type { RefusalObserver } from "../../feature.ts";
+import type { Needs } from "../../needs.ts";
+import type { AlarmsView } from "../alarms.ts";
+import type { RestartSilencesCommand } from "../commands.ts";
+import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../silences.ts";
 
 /** The timers are restarted at least this often. */
 const RESTART_PERIOD_MS_MAX = 60_000;

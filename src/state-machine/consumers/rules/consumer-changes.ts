@@ -1,8 +1,8 @@
 /** Updates consumers after changes elsewhere in the state, such as new access rules or a restore. */
 
-import type { State } from "../../state.js";
-import type { ConsumerState } from "../consumer-state.js";
-import { followUser } from "../withholding.js";
+import type { State } from "../../state.ts";
+import type { ConsumerState } from "../consumer-state.ts";
+import { followUser } from "../withholding.ts";
 
 const COPIED =
   "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";

@@ -1,11 +1,11 @@
 /** Applies the commands that manage consumers and their jobs. */
 
-import { limits } from "../../../base/limits/limits.js";
-import type { CommandActor } from "../../access/commands.js";
-import { FULL_BACKLOGS_SINCE, OLDEST_SERVING_VERSION } from "../../cluster-version.js";
-import { publishLetter } from "../../dead-letters/rules/publish-letter.js";
-import { redriveLetters } from "../../dead-letters/steering.js";
-import { dropAt, gapBetween } from "../../drops.js";
+import { limits } from "../../../base/limits/limits.ts";
+import type { CommandActor } from "../../access/commands.ts";
+import { FULL_BACKLOGS_SINCE, OLDEST_SERVING_VERSION } from "../../cluster-version.ts";
+import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
+import { redriveLetters } from "../../dead-letters/steering.ts";
+import { dropAt, gapBetween } from "../../drops.ts";
 import {
   type CommandResult,
   DONE,
@@ -15,13 +15,13 @@ import {
   ownerOf,
   type SessionOwner,
   UPGRADE_PENDING,
-} from "../../effects.js";
-import type { CommandRules } from "../../feature.js";
-import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.js";
-import type { Checked } from "../../schemas/commands.js";
-import type { State } from "../../state.js";
-import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
-import { applyDelete } from "../../topics/rules/topic-commands.js";
+} from "../../effects.ts";
+import type { CommandRules } from "../../feature.ts";
+import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.ts";
+import type { Checked } from "../../schemas/commands.ts";
+import type { State } from "../../state.ts";
+import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
+import { applyDelete } from "../../topics/rules/topic-commands.ts";
 import type {
   AckCommand,
   BuryCommand,
@@ -36,20 +36,20 @@ import type {
   PutConsumerCommand,
   ReceiveCommand,
   ReportPushCommand,
-} from "../commands.js";
-import { NO_FILTERS } from "../consumer-permissions.js";
-import type { ConsumerState } from "../consumer-state.js";
+} from "../commands.ts";
+import { NO_FILTERS } from "../consumer-permissions.ts";
+import type { ConsumerState } from "../consumer-state.ts";
 import {
   describeRejectedMessage,
   problemOfName,
   problemOfSettings,
   sessionNumberOf,
-} from "../consumer-view.js";
-import { acknowledge, finish, tryNow } from "../job-outcomes.js";
-import { leaseJobs } from "../leasing.js";
-import { followUser, notePull, reviewJobs } from "../withholding.js";
-import { newlyCoveredAlarms, queueAlarms } from "./raised-alarms.js";
-import { deniedTo } from "./workers.js";
+} from "../consumer-view.ts";
+import { acknowledge, finish, tryNow } from "../job-outcomes.ts";
+import { leaseJobs } from "../leasing.ts";
+import { followUser, notePull, reviewJobs } from "../withholding.ts";
+import { newlyCoveredAlarms, queueAlarms } from "./raised-alarms.ts";
+import { deniedTo } from "./workers.ts";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
 const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });

@@ -1,8 +1,8 @@
 /** Applies the command that erases the dead letters of deleted topics. */
-import { ANY_SUFFIX } from "../../../base/topic-names/topic-name.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { EraseLettersCommand } from "../commands.js";
+import { ANY_SUFFIX } from "../../../base/topic-names/topic-name.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { EraseLettersCommand } from "../commands.ts";
 
 export function applyEraseLetters(
   _state: State,

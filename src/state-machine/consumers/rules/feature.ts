@@ -3,12 +3,12 @@
  * letters.
  */
 
-import type { Identity } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import { FULL_BACKLOGS_SINCE } from "../../cluster-version.js";
-import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
-import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { FULL_BACKLOGS_SINCE } from "../../cluster-version.ts";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
 import {
   ACK_CODEC,
   BURY_CODEC,
@@ -23,7 +23,7 @@ import {
   RECEIVE_CODEC,
   REPORT_PUSH_CODEC,
   STEER_JOB_CODEC,
-} from "../codec.js";
+} from "../codec.ts";
 import type {
   AckCommand,
   BuryCommand,
@@ -38,10 +38,10 @@ import type {
   ReceiveCommand,
   ReportPushCommand,
   SteerJobCommand,
-} from "../commands.js";
-import { BRIDGE_PUBLISHERS, type ConsumersView, mayPull, mayPullByAnyGrant } from "../consumer-view.js";
-import { forgetDeadLetters } from "../discard-letters.js";
-import { pausePushes, refreshConsumerPermissions } from "./consumer-changes.js";
+} from "../commands.ts";
+import { BRIDGE_PUBLISHERS, type ConsumersView, mayPull, mayPullByAnyGrant } from "../consumer-view.ts";
+import { forgetDeadLetters } from "../discard-letters.ts";
+import { pausePushes, refreshConsumerPermissions } from "./consumer-changes.ts";
 import {
   applyAck,
   applyBury,
@@ -56,11 +56,11 @@ import {
   applyReport,
   sinceOfPut,
   withConsumer,
-} from "./consumer-commands.js";
-import { applyEraseLetters } from "./erase-letters.js";
-import { BURY_GROWTH, PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
-import { consumerLoader } from "./load.js";
-import { applySteerJob } from "./steer-job.js";
+} from "./consumer-commands.ts";
+import { applyEraseLetters } from "./erase-letters.ts";
+import { BURY_GROWTH, PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.ts";
+import { consumerLoader } from "./load.ts";
+import { applySteerJob } from "./steer-job.ts";
 
 interface ConsumerQueries {
   readonly consumers: ConsumersView;

@@ -3,15 +3,15 @@
  * bridge receives.
  */
 
-import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
-import type { GrowthRules } from "../../feature.js";
-import { COSTS } from "../../footprint.js";
-import { JITTER_BYTES } from "../../needs.js";
-import { checkPublish } from "../../topics/rules/growth.js";
-import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
-import { consumerCost } from "../costs.js";
-import { bridgePublishOf } from "./consumer-commands.js";
-import { newlyCoveredAlarms } from "./raised-alarms.js";
+import { checkLetter } from "../../dead-letters/rules/publish-letter.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { COSTS } from "../../footprint.ts";
+import { JITTER_BYTES } from "../../needs.ts";
+import { checkPublish } from "../../topics/rules/growth.ts";
+import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.ts";
+import { consumerCost } from "../costs.ts";
+import { bridgePublishOf } from "./consumer-commands.ts";
+import { newlyCoveredAlarms } from "./raised-alarms.ts";
 
 export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   disk: ({ revision }) => (revision === 0 ? "takes" : "none"),

@@ -2,13 +2,13 @@
  * Loads consumers from state records. They are registered only after their jobs and the access rules have
  * been read.
  */
-import type { Loader, Loading } from "../../feature.js";
-import { COSTS } from "../../footprint.js";
-import { corruptStateError } from "../../records/records.js";
-import type { State } from "../../state.js";
-import { decodeConsumer, decodeJobPage, JOB_PAGE_PREFIX, loadJobs } from "../consumer-records.js";
-import type { ConsumerState } from "../consumer-state.js";
-import type { JobState } from "../job-table.js";
+import type { Loader, Loading } from "../../feature.ts";
+import { COSTS } from "../../footprint.ts";
+import { corruptStateError } from "../../records/records.ts";
+import type { State } from "../../state.ts";
+import { decodeConsumer, decodeJobPage, JOB_PAGE_PREFIX, loadJobs } from "../consumer-records.ts";
+import type { ConsumerState } from "../consumer-state.ts";
+import type { JobState } from "../job-table.ts";
 
 export function consumerLoader(state: State, loading: Loading): Loader {
   const consumers: ConsumerState[] = [];

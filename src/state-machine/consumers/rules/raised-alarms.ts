@@ -1,12 +1,12 @@
 /** Gives a webhook the alarms that are raised when it begins to read their topics. Added in cluster version 12. */
-import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
-import { RAISED_ALARMS_SINCE } from "../../cluster-version.js";
-import type { StoredMessage } from "../../message.js";
-import type { State } from "../../state.js";
-import type { ConsumerSettings } from "../commands.js";
-import { matchesAny, NO_FILTERS } from "../consumer-permissions.js";
-import type { ConsumerState } from "../consumer-state.js";
-import { isBridgeDestination } from "../consumer-view.js";
+import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.ts";
+import { RAISED_ALARMS_SINCE } from "../../cluster-version.ts";
+import type { StoredMessage } from "../../message.ts";
+import type { State } from "../../state.ts";
+import type { ConsumerSettings } from "../commands.ts";
+import { matchesAny, NO_FILTERS } from "../consumer-permissions.ts";
+import type { ConsumerState } from "../consumer-state.ts";
+import { isBridgeDestination } from "../consumer-view.ts";
 
 function alarmFiltersOf(settings: ConsumerSettings | undefined): readonly string[] {
   if (settings === undefined || settings.destination === "" || isBridgeDestination(settings.destination))

@@ -1,10 +1,10 @@
 /** Applies an operator's requests to redrive or discard a consumer's failed jobs and dead letters. */
 
-import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.js";
-import { type CommandResult, DONE } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { LetterSource, SteerJobCommand } from "../commands.js";
-import type { ConsumerState } from "../consumer-state.js";
+import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.ts";
+import { type CommandResult, DONE } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { LetterSource, SteerJobCommand } from "../commands.ts";
+import type { ConsumerState } from "../consumer-state.ts";
 
 type Action = SteerJobCommand["action"];
 

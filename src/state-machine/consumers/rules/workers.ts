@@ -1,8 +1,8 @@
 /** Applies the deny rules of the worker on whose behalf a command was submitted. */
-import type { CommandActor } from "../../access/commands.js";
-import type { State } from "../../state.js";
-import { deniedAmong, NO_FILTERS } from "../consumer-permissions.js";
-import type { ConsumerState } from "../consumer-state.js";
+import type { CommandActor } from "../../access/commands.ts";
+import type { State } from "../../state.ts";
+import { deniedAmong, NO_FILTERS } from "../consumer-permissions.ts";
+import type { ConsumerState } from "../consumer-state.ts";
 
 /** Returns the filters of the consumer's topics that are denied to `actor`. A node's own commands have no actor. */
 export function deniedTo(

@@ -1,13 +1,13 @@
 /** Stores a dead letter in its topic, and estimates for admission control what that takes. */
-import type { CommandResult, EffectList } from "../../effects.js";
-import { newTopicCost } from "../../footprint.js";
-import { createMessage, type OutgoingMessage } from "../../message.js";
-import type { Needs } from "../../needs.js";
-import type { State } from "../../state.js";
-import { applyPublish } from "../../topics/rules/publish.js";
-import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
-import { NO_RETENTION } from "../../topics/topic-records.js";
-import type { Letter } from "../letter-format.js";
+import type { CommandResult, EffectList } from "../../effects.ts";
+import { newTopicCost } from "../../footprint.ts";
+import { createMessage, type OutgoingMessage } from "../../message.ts";
+import type { Needs } from "../../needs.ts";
+import type { State } from "../../state.ts";
+import { applyPublish } from "../../topics/rules/publish.ts";
+import { createTopic, topicsFit } from "../../topics/rules/topic-commands.ts";
+import { NO_RETENTION } from "../../topics/topic-records.ts";
+import type { Letter } from "../letter-format.ts";
 
 /** `onBehalfOf` is the user whose disk quota the letter counts against. */
 export function publishLetter(

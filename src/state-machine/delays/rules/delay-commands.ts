@@ -2,9 +2,9 @@
  * Applies the commands that add and cancel delayed publishes, and publishes the messages when they are due.
  */
 
-import type { Identity } from "../../../base/access/model.js";
-import type { CommandActor } from "../../access/commands.js";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../cluster-version.js";
+import type { Identity } from "../../../base/access/model.ts";
+import type { CommandActor } from "../../access/commands.ts";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
 import {
   type CommandResult,
   DISPLACED,
@@ -12,23 +12,23 @@ import {
   type EffectList,
   INVALID_PAYLOAD,
   UPGRADE_PENDING,
-} from "../../effects.js";
-import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
-import { clientPublisher } from "../../publisher.js";
-import { CORRECTIONS_SINCE, DEADLINES_SINCE, LATE_OCCURRENCES_SINCE } from "../../replay-rules.js";
-import type { Checked } from "../../schemas/commands.js";
-import type { State } from "../../state.js";
-import { NO_TOPIC_ID } from "../../topics/idempotency.js";
-import { checkCapacity } from "../../topics/rules/capacity.js";
-import { chargedUser } from "../../topics/rules/charged-user.js";
-import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.js";
-import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { decodeBody, encodeBody } from "../delay-records.js";
-import { type PendingPublish, RepeatingPublish } from "../delays.js";
-import { controlledBy, controlledWithKey, senderOf } from "../owners.js";
-import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
-import { checkDelay, type DelayWithActor, delayBodyOf, originalDelayResult } from "./growth.js";
+} from "../../effects.ts";
+import { DUE_PROPERTY, withUserProperty } from "../../message-properties.ts";
+import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.ts";
+import { clientPublisher } from "../../publisher.ts";
+import { CORRECTIONS_SINCE, DEADLINES_SINCE, LATE_OCCURRENCES_SINCE } from "../../replay-rules.ts";
+import type { Checked } from "../../schemas/commands.ts";
+import type { State } from "../../state.ts";
+import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
+import { checkCapacity } from "../../topics/rules/capacity.ts";
+import { chargedUser } from "../../topics/rules/charged-user.ts";
+import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.ts";
+import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.ts";
+import { decodeBody, encodeBody } from "../delay-records.ts";
+import { type PendingPublish, RepeatingPublish } from "../delays.ts";
+import { controlledBy, controlledWithKey, senderOf } from "../owners.ts";
+import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.ts";
+import { checkDelay, type DelayWithActor, delayBodyOf, originalDelayResult } from "./growth.ts";
 
 /**
  * The maximum number of due messages published per log entry, which bounds how long the entry blocks the

@@ -1,20 +1,20 @@
 /** Declares the feature for delayed publishes and schedules (delayed publishes that repeat). */
-import { limits } from "../../../base/limits/limits.js";
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import { isOfSession } from "../../topics/rules/publish.js";
-import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
-import type { DelayingCommand } from "../commands.js";
-import type { DelayedView } from "../delay-view.js";
-import type { DelayedPublishes } from "../delays.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { isOfSession } from "../../topics/rules/publish.ts";
+import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.ts";
+import type { DelayingCommand } from "../commands.ts";
+import type { DelayedView } from "../delay-view.ts";
+import type { DelayedPublishes } from "../delays.ts";
 import {
   applyCancelDelay,
   applyDelay,
   clusterVersionOfCancel,
   mayDelay,
   publishDue,
-} from "./delay-commands.js";
-import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
-import { applyRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
+} from "./delay-commands.ts";
+import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.ts";
+import { applyRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.ts";
 
 interface DelayQueries {
   readonly delays: Pick<

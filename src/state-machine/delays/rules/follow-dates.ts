@@ -2,10 +2,10 @@
  * Reschedules delayed publishes after a clock correction. A publish that is due at a date follows the
  * corrected clock, and one that is due after a duration is unaffected.
  */
-import { MAJORITY_TIME_SINCE, WILDCARD_SCHEDULES_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import { type PendingPublish, RepeatingPublish } from "../delays.js";
-import { nextOnGrid, UNTIMED } from "../schedule-times.js";
+import { MAJORITY_TIME_SINCE, WILDCARD_SCHEDULES_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import { type PendingPublish, RepeatingPublish } from "../delays.ts";
+import { nextOnGrid, UNTIMED } from "../schedule-times.ts";
 
 /**
  * If the wall clock is set back by at least this much, a schedule that follows the wall clock has its next

@@ -2,28 +2,28 @@
  * Estimates the memory, disk space and quota that a delayed publish needs, so that a node can reject one that
  * does not fit. It covers both storing the messages now and publishing them later.
  */
-import { OPEN_IDENTITY } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { CommandActor } from "../../access/commands.js";
-import type { Failed } from "../../effects.js";
-import type { GrowthRules } from "../../feature.js";
-import { INLINE_BYTES_MAX } from "../../footprint.js";
-import { JITTER_BYTES, type Needs } from "../../needs.js";
-import type { State } from "../../state.js";
-import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import { OPEN_IDENTITY } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { CommandActor } from "../../access/commands.ts";
+import type { Failed } from "../../effects.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { INLINE_BYTES_MAX } from "../../footprint.ts";
+import { JITTER_BYTES, type Needs } from "../../needs.ts";
+import type { State } from "../../state.ts";
+import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
 import {
   checkIdempotencyKey,
   checkSharedSubscriptions,
   demandTopic,
   isReceived,
   lastRetained,
-} from "../../topics/rules/growth.js";
-import type { IdempotencyRecord } from "../../topics/topic-records.js";
-import type { DelayCommand, RecurCommand } from "../commands.js";
-import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "../costs.js";
-import { bodyLengthOf, type DelayBody, identityLengthOf } from "../delay-records.js";
-import { type PendingPublish, RepeatingPublish } from "../delays.js";
-import { controlledWithKey, senderOf } from "../owners.js";
+} from "../../topics/rules/growth.ts";
+import type { IdempotencyRecord } from "../../topics/topic-records.ts";
+import type { DelayCommand, RecurCommand } from "../commands.ts";
+import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "../costs.ts";
+import { bodyLengthOf, type DelayBody, identityLengthOf } from "../delay-records.ts";
+import { type PendingPublish, RepeatingPublish } from "../delays.ts";
+import { controlledWithKey, senderOf } from "../owners.ts";
 
 export type DelayWithActor = DelayCommand & { readonly actor?: CommandActor };
 

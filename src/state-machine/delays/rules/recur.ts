@@ -3,19 +3,19 @@
  * proposes that command in src/services/schedules/schedule-keeper.ts.
  */
 
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
 import {
   LAST_OCCURRENCE_SINCE,
   LATE_OCCURRENCES_SINCE,
   WILDCARD_SCHEDULES_SINCE,
-} from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import type { Occurrence, RecurCommand } from "../commands.js";
-import { decodeBody } from "../delay-records.js";
-import type { RepeatingPublish } from "../delays.js";
-import { hasFixedTime, isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
-import { publishDue, publishWaiting } from "./delay-commands.js";
-import { waitsForDate } from "./follow-dates.js";
+} from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import type { Occurrence, RecurCommand } from "../commands.ts";
+import { decodeBody } from "../delay-records.ts";
+import type { RepeatingPublish } from "../delays.ts";
+import { hasFixedTime, isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.ts";
+import { publishDue, publishWaiting } from "./delay-commands.ts";
+import { waitsForDate } from "./follow-dates.ts";
 
 /**
  * Limits how many overdue one-time delayed messages are published by a single `recur` command, the command

@@ -1,12 +1,12 @@
 /** Declares the feature for imported readings. They are stored in topics, so it has no state of its own. */
-import { importedTopicOf, isImportedTopic, liveTopicOf } from "../../../base/topic-names/imported-topic.js";
-import type { EffectList } from "../../effects.js";
-import type { Feature } from "../../feature.js";
-import type { State } from "../../state.js";
-import { applyDelete, endTopic } from "../../topics/rules/topic-commands.js";
-import { IMPORT_CODEC } from "../codec.js";
-import type { ImportCommand } from "../commands.js";
-import { applyImport, IMPORT_GROWTH } from "./import.js";
+import { importedTopicOf, isImportedTopic, liveTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import type { EffectList } from "../../effects.ts";
+import type { Feature } from "../../feature.ts";
+import type { State } from "../../state.ts";
+import { applyDelete, endTopic } from "../../topics/rules/topic-commands.ts";
+import { IMPORT_CODEC } from "../codec.ts";
+import type { ImportCommand } from "../commands.ts";
+import { applyImport, IMPORT_GROWTH } from "./import.ts";
 
 export const IMPORTS = {
   commands: {

@@ -1,20 +1,20 @@
 /** Applies the `import` command, which stores a topic's imported readings in a separate, hidden topic. */
 
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
-import type { GrowthRules } from "../../feature.js";
-import { Needs } from "../../needs.js";
-import { IMPORT_RULE } from "../../retention/import-budget.js";
-import { retentionRuleCost } from "../../retention/retention-rules.js";
-import type { State } from "../../state.js";
-import { checkCapacity } from "../../topics/rules/capacity.js";
-import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
-import { publisherOfActor } from "../../topics/rules/command-publisher.js";
-import { checkWrite } from "../../topics/rules/growth.js";
-import { storePublish } from "../../topics/rules/publish.js";
-import { createTopic } from "../../topics/rules/topic-commands.js";
-import { NO_RETENTION } from "../../topics/topic-records.js";
-import type { ImportCommand } from "../commands.js";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { Needs } from "../../needs.ts";
+import { IMPORT_RULE } from "../../retention/import-budget.ts";
+import { retentionRuleCost } from "../../retention/retention-rules.ts";
+import type { State } from "../../state.ts";
+import { checkCapacity } from "../../topics/rules/capacity.ts";
+import { type Charged, chargedUser } from "../../topics/rules/charged-user.ts";
+import { publisherOfActor } from "../../topics/rules/command-publisher.ts";
+import { checkWrite } from "../../topics/rules/growth.ts";
+import { storePublish } from "../../topics/rules/publish.ts";
+import { createTopic } from "../../topics/rules/topic-commands.ts";
+import { NO_RETENTION } from "../../topics/topic-records.ts";
+import type { ImportCommand } from "../commands.ts";
 
 export const IMPORT_GROWTH: GrowthRules<ImportCommand> = {
   disk: () => "takes",

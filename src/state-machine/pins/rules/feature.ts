@@ -2,12 +2,12 @@
  * Declares the feature for dashboard pins. A user's pins are the retained message of a `$pins/` topic, so the
  * feature has no commands and no state of its own.
  */
-import { isPinsTopic, pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import type { EffectList } from "../../effects.js";
-import type { Feature } from "../../feature.js";
-import { LATEST_PINS_SINCE, PINS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import { applyDelete } from "../../topics/rules/topic-commands.js";
+import { isPinsTopic, pinsTopicOf } from "../../../base/topic-names/topic-name.ts";
+import type { EffectList } from "../../effects.ts";
+import type { Feature } from "../../feature.ts";
+import { LATEST_PINS_SINCE, PINS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import { applyDelete } from "../../topics/rules/topic-commands.ts";
 
 export const PINS = {
   commands: {},

@@ -1,22 +1,22 @@
 /** Declares the presence feature, which also publishes client connect and disconnect events. */
 
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
 import {
   ANNOUNCE_CLIENTS_CODEC,
   END_PRESENCE_CODEC,
   HOLD_PRESENCE_CODEC,
   RELEASE_PRESENCE_CODEC,
-} from "../codec.js";
-import type { PresenceCommand } from "../commands.js";
-import type { PresenceTable } from "../presences.js";
-import { ANNOUNCE_GROWTH, HOLD_GROWTH } from "./growth.js";
+} from "../codec.ts";
+import type { PresenceCommand } from "../commands.ts";
+import type { PresenceTable } from "../presences.ts";
+import { ANNOUNCE_GROWTH, HOLD_GROWTH } from "./growth.ts";
 import {
   applyAnnounceClients,
   applyEndPresence,
   applyHold,
   applyReleasePresence,
   endDuePresences,
-} from "./presence-commands.js";
+} from "./presence-commands.ts";
 
 interface PresenceQueries {
   readonly presences: Pick<PresenceTable, "size" | "holders" | "announcesClients" | "byTopic" | "all">;

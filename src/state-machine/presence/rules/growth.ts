@@ -2,12 +2,12 @@
  * Estimates the memory and disk space for the retained messages that report whether clients are online, so
  * that a node can reject a command that does not fit.
  */
-import type { GrowthRules } from "../../feature.js";
-import { COSTS, newTopicCost, textCost } from "../../footprint.js";
-import { demandTopic } from "../../topics/rules/growth.js";
-import type { AnnounceClientsCommand, HoldPresenceCommand } from "../commands.js";
-import { announcedBytes, announcementCost, MESSAGE_COST, tokenCost } from "../costs.js";
-import { tokenOf } from "./presence-commands.js";
+import type { GrowthRules } from "../../feature.ts";
+import { COSTS, newTopicCost, textCost } from "../../footprint.ts";
+import { demandTopic } from "../../topics/rules/growth.ts";
+import type { AnnounceClientsCommand, HoldPresenceCommand } from "../commands.ts";
+import { announcedBytes, announcementCost, MESSAGE_COST, tokenCost } from "../costs.ts";
+import { tokenOf } from "./presence-commands.ts";
 
 export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
   disk: () => "takes",

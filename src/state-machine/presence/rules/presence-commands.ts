@@ -3,28 +3,28 @@
  * publishes when clients connect and disconnect.
  */
 
-import type { Identity } from "../../../base/access/model.js";
-import { limits } from "../../../base/limits/limits.js";
-import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
-import type { CommandActor } from "../../access/commands.js";
-import type { Envelope } from "../../command.js";
-import { type CommandResult, DONE, type EffectList, ownerOf } from "../../effects.js";
-import { createMessage } from "../../message.js";
-import { BROKER_PUBLISHER, type Publisher } from "../../publisher.js";
-import { DROPS_SINCE, REVOKED_TOKENS_SINCE } from "../../replay-rules.js";
-import { ensureNode } from "../../sessions/rules/node-commands.js";
-import type { State } from "../../state.js";
-import { chargedUser } from "../../topics/rules/charged-user.js";
-import { publisherOfActor } from "../../topics/rules/command-publisher.js";
-import { applyPublish } from "../../topics/rules/publish.js";
-import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
-import { NO_RETENTION } from "../../topics/topic-records.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.ts";
+import type { CommandActor } from "../../access/commands.ts";
+import type { Envelope } from "../../command.ts";
+import { type CommandResult, DONE, type EffectList, ownerOf } from "../../effects.ts";
+import { createMessage } from "../../message.ts";
+import { BROKER_PUBLISHER, type Publisher } from "../../publisher.ts";
+import { DROPS_SINCE, REVOKED_TOKENS_SINCE } from "../../replay-rules.ts";
+import { ensureNode } from "../../sessions/rules/node-commands.ts";
+import type { State } from "../../state.ts";
+import { chargedUser } from "../../topics/rules/charged-user.ts";
+import { publisherOfActor } from "../../topics/rules/command-publisher.ts";
+import { applyPublish } from "../../topics/rules/publish.ts";
+import { createTopic, topicsFit } from "../../topics/rules/topic-commands.ts";
+import { NO_RETENTION } from "../../topics/topic-records.ts";
 import type {
   AnnounceClientsCommand,
   EndPresenceCommand,
   HoldPresenceCommand,
   ReleasePresenceCommand,
-} from "../commands.js";
+} from "../commands.ts";
 
 /**
  * The maximum number of retained "online" messages of disconnected clients that are cleared per log entry. It

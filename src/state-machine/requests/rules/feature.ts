@@ -2,15 +2,15 @@
  * Declares the request-reply feature. It has no state: the log only carries each reply from the responder's
  * process to the requester's.
  */
-import type { Identity } from "../../../base/access/model.js";
-import { SAFE_ACCESS_SINCE } from "../../cluster-version.js";
-import type { CommandResult, EffectList } from "../../effects.js";
-import { type Feature, NO_GROWTH } from "../../feature.js";
-import type { State } from "../../state.js";
-import type { Charged } from "../../topics/rules/charged-user.js";
-import { REPLY_CODEC } from "../codec.js";
-import type { ReplyCommand } from "../commands.js";
-import { writesAnything } from "../repliers.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
+import type { CommandResult, EffectList } from "../../effects.ts";
+import { type Feature, NO_GROWTH } from "../../feature.ts";
+import type { State } from "../../state.ts";
+import type { Charged } from "../../topics/rules/charged-user.ts";
+import { REPLY_CODEC } from "../codec.ts";
+import type { ReplyCommand } from "../commands.ts";
+import { writesAnything } from "../repliers.ts";
 
 /** A reply does not name its MQTT client, so this id stands for it in grants with `%c`. */
 const SOME_CLIENT = "client";

@@ -4,13 +4,13 @@
  * a consumer whose backlog is full.
  */
 
-import type { Failed } from "../../effects.js";
-import type { OutgoingMessage } from "../../message.js";
-import { bodyBytes } from "../../message.js";
-import type { TopicWrite } from "../../needs.js";
-import { type Publisher, publisherBytes } from "../../publisher.js";
-import type { State } from "../../state.js";
-import type { Topic } from "../../topics/topics.js";
+import type { Failed } from "../../effects.ts";
+import type { OutgoingMessage } from "../../message.ts";
+import { bodyBytes } from "../../message.ts";
+import type { TopicWrite } from "../../needs.ts";
+import { type Publisher, publisherBytes } from "../../publisher.ts";
+import type { State } from "../../state.ts";
+import type { Topic } from "../../topics/topics.ts";
 
 /**
  * The estimated bytes on disk that a publish takes beyond its payloads and properties. Each of its messages

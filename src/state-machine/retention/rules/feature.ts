@@ -1,10 +1,10 @@
 /** Declares the retention rules feature and its commands. */
 
-import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
-import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
-import type { RetentionCommand } from "../commands.js";
-import { type RetentionRules, retentionRuleCost } from "../retention-rules.js";
-import { applyChange, applyMeasure } from "./rule-commands.js";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.ts";
+import type { RetentionCommand } from "../commands.ts";
+import { type RetentionRules, retentionRuleCost } from "../retention-rules.ts";
+import { applyChange, applyMeasure } from "./rule-commands.ts";
 
 interface RetentionQueries {
   readonly retention: Pick<

@@ -1,19 +1,19 @@
 /** Applies the commands that set and remove retention rules. */
 
-import { limits } from "../../../base/limits/limits.js";
-import { isImportedTopic } from "../../../base/topic-names/imported-topic.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isImportedTopic } from "../../../base/topic-names/imported-topic.ts";
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
   DEAD_PREFIX,
   isTopicFilter,
-} from "../../../base/topic-names/topic-name.js";
-import { type CommandResult, DONE } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { Topics } from "../../topics/topics.js";
-import type { MeasureBudgetsCommand, RetentionChange, RetentionRule } from "../commands.js";
-import { IMPORT_RULE, keepsEverything, SET_IMPORT_BUDGET } from "../import-budget.js";
-import type { RetentionRules } from "../retention-rules.js";
+} from "../../../base/topic-names/topic-name.ts";
+import { type CommandResult, DONE } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { Topics } from "../../topics/topics.ts";
+import type { MeasureBudgetsCommand, RetentionChange, RetentionRule } from "../commands.ts";
+import { IMPORT_RULE, keepsEverything, SET_IMPORT_BUDGET } from "../import-budget.ts";
+import type { RetentionRules } from "../retention-rules.ts";
 
 const STORED_PREFIXES = [ALARMS_PREFIX, DEAD_PREFIX, CLIENTS_PREFIX, "$SYS/"];
 const ONLY_IMPORT_BUDGET = `imported readings are kept until \`jangada import rm\` removes them; to change their budget, run ${SET_IMPORT_BUDGET}`;

@@ -1,14 +1,14 @@
 /** Declares the schemas feature. The state machine stores schemas and records refusals, but validates nothing. */
 
-import { limits } from "../../../base/limits/limits.js";
-import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import { SCHEMAS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, type Failed, UPGRADE_PENDING } from "../../effects.js";
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import type { State } from "../../state.js";
-import { CHANGE_SCHEMAS_CODEC } from "../codec.js";
-import type { ChangeSchemasCommand } from "../commands.js";
-import { type Schemas, schemaCost } from "../schemas.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { SCHEMAS_SINCE } from "../../cluster-version.ts";
+import { type CommandResult, DONE, type Failed, UPGRADE_PENDING } from "../../effects.ts";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import type { State } from "../../state.ts";
+import { CHANGE_SCHEMAS_CODEC } from "../codec.ts";
+import type { ChangeSchemasCommand } from "../commands.ts";
+import { type Schemas, schemaCost } from "../schemas.ts";
 
 interface SchemaQueries {
   readonly schemas: Pick<Schemas, "revision" | "size" | "get" | "all" | "of">;

@@ -3,20 +3,20 @@
  * store a message, and returns `INVALID_PAYLOAD` there. So a duplicate, or a condition that fails, keeps its usual result.
  */
 
-import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.js";
-import type { Command, PublishCommand } from "../../command.js";
-import type { Letter } from "../../dead-letters/letter-format.js";
-import { letterOf } from "../../dead-letters/letter-format.js";
-import { checkLetter, publishLetter } from "../../dead-letters/rules/publish-letter.js";
-import { type CommandResult, type EffectList, INVALID_PAYLOAD } from "../../effects.js";
-import { storedMessage } from "../../message.js";
-import type { Needs } from "../../needs.js";
-import { bridgePublisher, clientPublisher, type Publisher } from "../../publisher.js";
-import type { State } from "../../state.js";
-import { chargedUser } from "../../topics/rules/charged-user.js";
-import { publisherOfCommand } from "../../topics/rules/command-publisher.js";
-import { withReceipt } from "../../topics/rules/publish.js";
-import type { Violation } from "../commands.js";
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.ts";
+import type { Command, PublishCommand } from "../../command.ts";
+import type { Letter } from "../../dead-letters/letter-format.ts";
+import { letterOf } from "../../dead-letters/letter-format.ts";
+import { checkLetter, publishLetter } from "../../dead-letters/rules/publish-letter.ts";
+import { type CommandResult, type EffectList, INVALID_PAYLOAD } from "../../effects.ts";
+import { storedMessage } from "../../message.ts";
+import type { Needs } from "../../needs.ts";
+import { bridgePublisher, clientPublisher, type Publisher } from "../../publisher.ts";
+import type { State } from "../../state.ts";
+import { chargedUser } from "../../topics/rules/charged-user.ts";
+import { publisherOfCommand } from "../../topics/rules/command-publisher.ts";
+import { withReceipt } from "../../topics/rules/publish.ts";
+import type { Violation } from "../commands.ts";
 
 /** The messages that a command writes to one topic. */
 export type CheckedWrite = Pick<PublishCommand, "topic" | "messages" | "sessionNumber" | "epoch" | "receipt">;

@@ -2,12 +2,12 @@
  * Declares the sessions feature: MQTT sessions, their subscriptions and will messages, and the nodes that
  * serve them.
  */
-import { limits } from "../../../base/limits/limits.js";
-import { sinceOfIdentity } from "../../access/codec.js";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.js";
-import type { SessionOwner } from "../../effects.js";
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import type { State } from "../../state.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { sinceOfIdentity } from "../../access/codec.ts";
+import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.ts";
+import type { SessionOwner } from "../../effects.ts";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import type { State } from "../../state.ts";
 import {
   ADMIT_EDGE_CODEC,
   CLOSE_SESSION_CODEC,
@@ -20,12 +20,12 @@ import {
   RELEASE_CODEC,
   SUBSCRIBE_CODEC,
   UNSUBSCRIBE_CODEC,
-} from "../codec.js";
-import type { ProgressCommand, SessionCommand } from "../commands.js";
-import type { Session } from "../session-view.js";
-import { OPEN_SESSION_GROWTH, REAUTHENTICATE_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
-import { SessionLoader } from "./load.js";
-import { applyAdmitEdge, applyNodeDown, applyNodeUp } from "./node-commands.js";
+} from "../codec.ts";
+import type { ProgressCommand, SessionCommand } from "../commands.ts";
+import type { Session } from "../session-view.ts";
+import { OPEN_SESSION_GROWTH, REAUTHENTICATE_GROWTH, SUBSCRIBE_GROWTH } from "./growth.ts";
+import { SessionLoader } from "./load.ts";
+import { applyAdmitEdge, applyNodeDown, applyNodeUp } from "./node-commands.ts";
 import {
   applyClose,
   applyDisplace,
@@ -33,9 +33,9 @@ import {
   applyProgress,
   applyReauthenticate,
   applyRelease,
-} from "./session-commands.js";
-import { settleDue } from "./session-lifecycle.js";
-import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
+} from "./session-commands.ts";
+import { settleDue } from "./session-lifecycle.ts";
+import { applySubscribe, applyUnsubscribe } from "./subscription-commands.ts";
 
 interface SessionQueries {
   /** Read access to all sessions. A returned session is valid only until the next turn of the event loop. */

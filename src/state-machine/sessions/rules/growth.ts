@@ -1,21 +1,21 @@
 /** Estimates, for admission control, the resources that connections and subscriptions need. */
 
-import { OPEN_IDENTITY } from "../../../base/access/model.js";
-import { clientTopicOf } from "../../../base/topic-names/topic-name.js";
-import { willKeyOf } from "../../delays/delays.js";
-import type { GrowthRules } from "../../feature.js";
-import { COSTS } from "../../footprint.js";
-import { bodyBytes } from "../../message.js";
-import { type Growth, JITTER_BYTES, Needs } from "../../needs.js";
-import { announcementCost } from "../../presence/costs.js";
-import type { State } from "../../state.js";
-import { checkWrite, demandTopic } from "../../topics/rules/growth.js";
-import type { OpenSessionCommand, ReauthenticateCommand, SubscribeCommand, Will } from "../commands.js";
-import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.js";
-import type { SessionState } from "../session-state.js";
-import { willBytesOf } from "../sessions.js";
-import { areSameTerms } from "../subscription.js";
-import { willPublishOf } from "./session-lifecycle.js";
+import { OPEN_IDENTITY } from "../../../base/access/model.ts";
+import { clientTopicOf } from "../../../base/topic-names/topic-name.ts";
+import { willKeyOf } from "../../delays/delays.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { COSTS } from "../../footprint.ts";
+import { bodyBytes } from "../../message.ts";
+import { type Growth, JITTER_BYTES, Needs } from "../../needs.ts";
+import { announcementCost } from "../../presence/costs.ts";
+import type { State } from "../../state.ts";
+import { checkWrite, demandTopic } from "../../topics/rules/growth.ts";
+import type { OpenSessionCommand, ReauthenticateCommand, SubscribeCommand, Will } from "../commands.ts";
+import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.ts";
+import type { SessionState } from "../session-state.ts";
+import { willBytesOf } from "../sessions.ts";
+import { areSameTerms } from "../subscription.ts";
+import { willPublishOf } from "./session-lifecycle.ts";
 
 /**
  * A client may repeat its existing subscriptions even on a node that is out of memory, as long as that takes

@@ -1,10 +1,10 @@
-import type { Loader, Loading } from "../../feature.js";
-import { corruptStateError, type Meta, recordNumberOf, type StateRecord } from "../../records/records.js";
-import type { State } from "../../state.js";
-import { sessionCost, subscriptionsCost, willCost } from "../costs.js";
-import { DISCARDED_SESSION_PREFIX } from "../discarded-sessions.js";
-import { ENDED_CONNECTIONS_PREFIX } from "../ended-connections.js";
-import { NODE_PREFIX, ORIGIN_PREFIX } from "../nodes.js";
+import type { Loader, Loading } from "../../feature.ts";
+import { corruptStateError, type Meta, recordNumberOf, type StateRecord } from "../../records/records.ts";
+import type { State } from "../../state.ts";
+import { sessionCost, subscriptionsCost, willCost } from "../costs.ts";
+import { DISCARDED_SESSION_PREFIX } from "../discarded-sessions.ts";
+import { ENDED_CONNECTIONS_PREFIX } from "../ended-connections.ts";
+import { NODE_PREFIX, ORIGIN_PREFIX } from "../nodes.ts";
 import {
   decodeNode,
   decodeOrigin,
@@ -13,8 +13,8 @@ import {
   type LoadedSession,
   type ProgressRecord,
   restoreProgress,
-} from "../session-records.js";
-import { willBytesOf } from "../sessions.js";
+} from "../session-records.ts";
+import { willBytesOf } from "../sessions.ts";
 
 /**
  * Loads sessions from state records. They are buffered until their progress and node records have been read

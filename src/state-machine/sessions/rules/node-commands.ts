@@ -2,13 +2,13 @@
  * Applies the commands that nodes submit on their own behalf: node startup, node failure and edge
  * registration.
  */
-import type { Envelope } from "../../command.js";
-import { type CommandResult, DONE, type EffectList, isEdge } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { AdmitEdgeCommand, NodeDownCommand, NodeUpCommand } from "../commands.js";
-import type { NodeState } from "../nodes.js";
-import type { SessionState } from "../session-state.js";
-import { displace, loseConnections } from "./session-lifecycle.js";
+import type { Envelope } from "../../command.ts";
+import { type CommandResult, DONE, type EffectList, isEdge } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { AdmitEdgeCommand, NodeDownCommand, NodeUpCommand } from "../commands.ts";
+import type { NodeState } from "../nodes.ts";
+import type { SessionState } from "../session-state.ts";
+import { displace, loseConnections } from "./session-lifecycle.ts";
 
 export function applyNodeUp(
   state: State,

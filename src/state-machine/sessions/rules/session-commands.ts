@@ -1,18 +1,18 @@
 /** Applies the session commands: connect, disconnect, takeover of a client id, and delivery progress. */
-import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
-import type { Envelope } from "../../command.js";
-import { willKeyOf } from "../../delays/delays.js";
-import { publishOnce } from "../../delays/rules/delay-commands.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
+import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.ts";
+import type { Envelope } from "../../command.ts";
+import { willKeyOf } from "../../delays/delays.ts";
+import { publishOnce } from "../../delays/rules/delay-commands.ts";
+import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.ts";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.ts";
 import {
   ADMISSION_SINCE,
   CORRECTIONS_SINCE,
   DROPS_SINCE,
   INFLIGHT_TABLE_SINCE,
   REVOCATIONS_SINCE,
-} from "../../replay-rules.js";
-import { connectedSession, type State } from "../../state.js";
+} from "../../replay-rules.ts";
+import { connectedSession, type State } from "../../state.ts";
 import type {
   CloseSessionCommand,
   DisplaceSessionCommand,
@@ -21,13 +21,13 @@ import type {
   ReauthenticateCommand,
   ReleaseCommand,
   SessionProgress,
-} from "../commands.js";
-import { passOf } from "../delivery-progress.js";
-import { CHANGED_PROGRESS, CHANGED_SESSION, ownedWill, type SessionState } from "../session-state.js";
-import { willBytesOf } from "../sessions.js";
-import { ensureNode } from "./node-commands.js";
-import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
-import { forgetPassed, restrictToPermissions } from "./subscription-commands.js";
+} from "../commands.ts";
+import { passOf } from "../delivery-progress.ts";
+import { CHANGED_PROGRESS, CHANGED_SESSION, ownedWill, type SessionState } from "../session-state.ts";
+import { willBytesOf } from "../sessions.ts";
+import { ensureNode } from "./node-commands.ts";
+import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.ts";
+import { forgetPassed, restrictToPermissions } from "./subscription-commands.ts";
 
 const FOREIGN_SESSION: CommandResult = Object.freeze({
   kind: "failed",

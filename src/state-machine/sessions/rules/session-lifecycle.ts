@@ -3,18 +3,18 @@
  * notifies the node that has the connection.
  */
 
-import { HANDOVERS_SINCE } from "../../cluster-version.js";
-import { encodeBody } from "../../delays/delay-records.js";
-import { willKeyOf } from "../../delays/delays.js";
-import type { DisplacedReason, EffectList } from "../../effects.js";
-import { bodyBytes, createMessage } from "../../message.js";
-import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
-import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
-import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";
-import type { SessionEndReason } from "../discarded-sessions.js";
-import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
+import { HANDOVERS_SINCE } from "../../cluster-version.ts";
+import { encodeBody } from "../../delays/delay-records.ts";
+import { willKeyOf } from "../../delays/delays.ts";
+import type { DisplacedReason, EffectList } from "../../effects.ts";
+import { bodyBytes, createMessage } from "../../message.ts";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.ts";
+import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
+import { SESSION_NEVER_EXPIRES, type Will } from "../commands.ts";
+import type { SessionEndReason } from "../discarded-sessions.ts";
+import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.ts";
 
 /**
  * The maximum number of session timers handled per log entry, which bounds how long the entry blocks the

@@ -3,20 +3,20 @@
  * the messages published before that moment, so it is kept until those have been delivered.
  */
 
-import { areNarrowedAlike, type Narrowed } from "../../../base/access/filters.js";
-import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../base/access/permissions.js";
-import type { ErrorCode } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
-import { DROPS_SINCE, HIGHER_LIMITS_SINCE } from "../../replay-rules.js";
-import { connectedSession, type State } from "../../state.js";
-import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
-import { PassProgress } from "../delivery-progress.js";
-import { CHANGED_PROGRESS, type SessionState } from "../session-state.js";
-import { areSameTerms, StoredSubscription, termsOf } from "../subscription.js";
-import type { SubscriptionTable } from "../subscription-table.js";
+import { areNarrowedAlike, type Narrowed } from "../../../base/access/filters.ts";
+import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../base/access/permissions.ts";
+import type { ErrorCode } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
+import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
+import { DROPS_SINCE, HIGHER_LIMITS_SINCE } from "../../replay-rules.ts";
+import { connectedSession, type State } from "../../state.ts";
+import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.ts";
+import { PassProgress } from "../delivery-progress.ts";
+import { CHANGED_PROGRESS, type SessionState } from "../session-state.ts";
+import { areSameTerms, StoredSubscription, termsOf } from "../subscription.ts";
+import type { SubscriptionTable } from "../subscription-table.ts";
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
 

@@ -1,8 +1,8 @@
-import { limits } from "../../../base/limits/limits.js";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.js";
-import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
-import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
-import { COSTS, textCost } from "../../footprint.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
+import { checkLetter } from "../../dead-letters/rules/publish-letter.ts";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { COSTS, textCost } from "../../footprint.ts";
 import {
   BURY_GROUP_CODEC,
   DELETE_GROUP_CODEC,
@@ -11,11 +11,11 @@ import {
   PUT_GROUP_CODEC,
   SET_SHARE_CODEC,
   STEER_GROUP_CODEC,
-} from "../codec.js";
-import type { ShareCommand, ShareSettings } from "../commands.js";
-import type { SharedGroupView } from "../group-view.js";
-import { shareSettingsCost } from "../share-settings.js";
-import type { SharedGroups } from "../shared-groups.js";
+} from "../codec.ts";
+import type { ShareCommand, ShareSettings } from "../commands.ts";
+import type { SharedGroupView } from "../group-view.ts";
+import { shareSettingsCost } from "../share-settings.ts";
+import type { SharedGroups } from "../shared-groups.ts";
 import {
   applyBuryGroup,
   applyDeleteGroup,
@@ -25,9 +25,9 @@ import {
   applySteerGroup,
   forgetGroupLetters,
   withGroup,
-} from "./group-commands.js";
-import { SharedLoader } from "./load.js";
-import { applySetShare } from "./set-share.js";
+} from "./group-commands.ts";
+import { SharedLoader } from "./load.ts";
+import { applySetShare } from "./set-share.ts";
 
 interface SharedSubscriptionQueries {
   readonly shares: Pick<SharedGroups, "size" | "counts" | "cursors" | "window" | "memoryBytes"> & {

@@ -1,13 +1,13 @@
 /** Applies the commands with which operators and the leader act on a shared subscription. */
-import { limits } from "../../../base/limits/limits.js";
-import { groupOfDeadTopic, isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.js";
-import { publishLetter } from "../../dead-letters/rules/publish-letter.js";
-import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.js";
-import { dropAt } from "../../drops.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
-import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
-import type { State } from "../../state.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { groupOfDeadTopic, isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
+import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
+import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.ts";
+import { dropAt } from "../../drops.ts";
+import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
+import { CHANGED_PROGRESS } from "../../sessions/session-state.ts";
+import type { State } from "../../state.ts";
 import type {
   BuryGroupCommand,
   FillGroupCommand,
@@ -16,10 +16,10 @@ import type {
   OfGroup,
   PutGroupCommand,
   SteerGroupCommand,
-} from "../commands.js";
-import { giveReserved, withdraw } from "../deliveries.js";
-import type { SharedGroup } from "../shared-group.js";
-import { keyedWaiting } from "../shared-records.js";
+} from "../commands.ts";
+import { giveReserved, withdraw } from "../deliveries.ts";
+import type { SharedGroup } from "../shared-group.ts";
+import { keyedWaiting } from "../shared-records.ts";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "share_not_found" });
 /** The result of a read that no longer fits the group. The leader then reads again. */

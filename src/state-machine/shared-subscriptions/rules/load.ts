@@ -1,8 +1,8 @@
-import type { Loader } from "../../feature.js";
-import { corruptStateError, type StateRecord } from "../../records/records.js";
-import type { State } from "../../state.js";
-import { decodeGroup } from "../group-record.js";
-import type { SharedGroup } from "../shared-group.js";
+import type { Loader } from "../../feature.ts";
+import { corruptStateError, type StateRecord } from "../../records/records.ts";
+import type { State } from "../../state.ts";
+import { decodeGroup } from "../group-record.ts";
+import type { SharedGroup } from "../shared-group.ts";
 import {
   decodeMember,
   decodeWaiting,
@@ -10,7 +10,7 @@ import {
   parseSharedGroupKey,
   SHARED_GROUP_PREFIX,
   type UnassignedMessage,
-} from "../shared-records.js";
+} from "../shared-records.ts";
 
 /**
  * A record loaded from disk that lists the messages that a shared subscription has assigned to one session,

@@ -1,9 +1,9 @@
 /** Applies the command that makes the shared subscriptions with one share name ordered, or unordered again. */
-import { limits } from "../../../base/limits/limits.js";
-import { isShareName, utf8Bytes } from "../../../base/topic-names/topic-name.js";
-import { type CommandResult, DONE } from "../../effects.js";
-import type { State } from "../../state.js";
-import type { SetShareCommand } from "../commands.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { isShareName, utf8Bytes } from "../../../base/topic-names/topic-name.ts";
+import { type CommandResult, DONE } from "../../effects.ts";
+import type { State } from "../../state.ts";
+import type { SetShareCommand } from "../commands.ts";
 
 export function applySetShare({ shares }: State, command: SetShareCommand): CommandResult {
   const { name, order } = command;

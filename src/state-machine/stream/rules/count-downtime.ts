@@ -2,13 +2,13 @@
  * Handles an outage that the cluster noticed only after it had restarted. The expiries and delays that were
  * running when the cluster stopped are shortened by the outage's length.
  */
-import { type PendingPublish, RepeatingPublish } from "../../delays/delays.js";
-import { waitsForDate } from "../../delays/rules/follow-dates.js";
-import { type CommandResult, DONE } from "../../effects.js";
-import { CHANGED_SESSION } from "../../sessions/session-state.js";
-import type { State } from "../../state.js";
-import type { CountDowntimeCommand } from "../commands.js";
-import { shortened } from "../missed-downtime.js";
+import { type PendingPublish, RepeatingPublish } from "../../delays/delays.ts";
+import { waitsForDate } from "../../delays/rules/follow-dates.ts";
+import { type CommandResult, DONE } from "../../effects.ts";
+import { CHANGED_SESSION } from "../../sessions/session-state.ts";
+import type { State } from "../../state.ts";
+import type { CountDowntimeCommand } from "../commands.ts";
+import { shortened } from "../missed-downtime.ts";
 
 /**
  * Accounts for an outage during which the cluster's clock stood still, by subtracting its length from the

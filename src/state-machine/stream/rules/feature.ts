@@ -4,21 +4,21 @@
  * corrections and outages, and where the recording of dropped messages began.
  */
 
-import { DONE } from "../../effects.js";
-import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import type { CalendarView } from "../calendar.js";
+import { DONE } from "../../effects.ts";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import type { CalendarView } from "../calendar.ts";
 import {
   ADOPT_CODEC,
   CORRECT_DATES_CODEC,
   COUNT_DOWNTIME_CODEC,
   GENESIS_CODEC,
   TICK_CODEC,
-} from "../codec.js";
-import type { StreamCommand } from "../commands.js";
-import type { MissedDowntime } from "../missed-downtime.js";
-import type { RecordingStart } from "../recording-start.js";
-import { applyCountDowntime } from "./count-downtime.js";
-import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.js";
+} from "../codec.ts";
+import type { StreamCommand } from "../commands.ts";
+import type { MissedDowntime } from "../missed-downtime.ts";
+import type { RecordingStart } from "../recording-start.ts";
+import { applyCountDowntime } from "./count-downtime.ts";
+import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.ts";
 
 interface StreamQueries {
   readonly calendar: CalendarView;

@@ -2,13 +2,13 @@
  * Applies the commands that raise the cluster version, record a change of the wall clock, and set the random
  * suffix of event ids.
  */
-import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "../../cluster-version.js";
-import { followDates } from "../../delays/rules/follow-dates.js";
-import { type CommandResult, DONE } from "../../effects.js";
-import { FORMER_TAGS_MAX, MORE_FORMER_TAGS_MAX } from "../../records/records.js";
-import { DEADLINES_SINCE, DEFERRED_SYNC_SINCE, DROPS_SINCE, UNCONFIRMED_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
+import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "../../cluster-version.ts";
+import { followDates } from "../../delays/rules/follow-dates.ts";
+import { type CommandResult, DONE } from "../../effects.ts";
+import { FORMER_TAGS_MAX, MORE_FORMER_TAGS_MAX } from "../../records/records.ts";
+import { DEADLINES_SINCE, DEFERRED_SYNC_SINCE, DROPS_SINCE, UNCONFIRMED_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } from "../commands.ts";
 
 /**
  * Raises the cluster version. Throws `FatalError` `command_version` if this node does not support the

@@ -2,14 +2,14 @@
  * Checks a command's writes against the cluster-wide limits and retention budgets. The functions that store
  * the writes afterwards cannot fail, so a command with many writes is never applied in part.
  */
-import { ERROR_CODES } from "../../../base/errors.js";
-import type { Failed } from "../../effects.js";
-import { bodyBytes } from "../../message.js";
-import type { Needs, TopicWrite } from "../../needs.js";
-import { retentionRefusal } from "../../retention/rules/budgets.js";
-import type { State } from "../../state.js";
-import { lastRetained } from "./growth.js";
-import { isValidName, topicsFit } from "./topic-commands.js";
+import { ERROR_CODES } from "../../../base/errors.ts";
+import type { Failed } from "../../effects.ts";
+import { bodyBytes } from "../../message.ts";
+import type { Needs, TopicWrite } from "../../needs.ts";
+import { retentionRefusal } from "../../retention/rules/budgets.ts";
+import type { State } from "../../state.ts";
+import { lastRetained } from "./growth.ts";
+import { isValidName, topicsFit } from "./topic-commands.ts";
 
 /**
  * Returns an error if a command writes to a topic whose retention rule has reached its byte limit and rejects

@@ -1,10 +1,10 @@
 /**
  * Determines which user is charged for the topic, retained message or idempotency key that a command creates.
  */
-import type { CommandActor } from "../../access/commands.js";
-import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
+import type { CommandActor } from "../../access/commands.ts";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.ts";
 
 export interface Charged {
   readonly actor?: CommandActor;

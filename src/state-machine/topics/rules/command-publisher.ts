@@ -1,8 +1,8 @@
 /** Determines who published the messages of a command, from the identity that the node authenticated. */
-import type { CommandActor } from "../../access/commands.js";
-import { BROKER_PUBLISHER, clientPublisher, type Publisher } from "../../publisher.js";
-import type { State } from "../../state.js";
-import type { PublishCommand } from "../commands.js";
+import type { CommandActor } from "../../access/commands.ts";
+import { BROKER_PUBLISHER, clientPublisher, type Publisher } from "../../publisher.ts";
+import type { State } from "../../state.ts";
+import type { PublishCommand } from "../commands.ts";
 
 export interface Attributed extends Pick<PublishCommand, "sessionNumber" | "epoch" | "receipt"> {
   readonly actor?: CommandActor | undefined;

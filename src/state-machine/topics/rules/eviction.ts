@@ -3,16 +3,16 @@
  * topics or memory chooses among the unprotected ones (replica/eviction/).
  */
 
-import { isImportedTopic } from "../../../base/topic-names/imported-topic.js";
-import { DEAD_PREFIX, filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { TopicTrie } from "../../../base/topic-names/topic-trie.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
-import { eachFilter } from "../../sessions/session-backlog.js";
-import type { State } from "../../state.js";
-import type { EmptyTopic, EvictTopicsCommand } from "../commands.js";
-import { TopicTree } from "../topic-tree.js";
-import type { MutableTopic, Topic } from "../topics.js";
-import { endTopic, mayEnd } from "./topic-commands.js";
+import { isImportedTopic } from "../../../base/topic-names/imported-topic.ts";
+import { DEAD_PREFIX, filterMatches, isWildcard } from "../../../base/topic-names/topic-name.ts";
+import { TopicTrie } from "../../../base/topic-names/topic-trie.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
+import { eachFilter } from "../../sessions/session-backlog.ts";
+import type { State } from "../../state.ts";
+import type { EmptyTopic, EvictTopicsCommand } from "../commands.ts";
+import { TopicTree } from "../topic-tree.ts";
+import type { MutableTopic, Topic } from "../topics.ts";
+import { endTopic, mayEnd } from "./topic-commands.ts";
 
 /** The number of subscribers that are examined between two pauses. */
 const SUBSCRIBERS_PER_STEP = 256;

@@ -1,12 +1,12 @@
 /** Declares the topics feature: topics, publishing, retained messages and idempotency keys. */
 
-import { limits } from "../../../base/limits/limits.js";
-import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.js";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
-import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
-import type { StoredMessage } from "../../message.js";
-import { FAIR_QUOTAS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
+import { limits } from "../../../base/limits/limits.ts";
+import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.ts";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
+import type { StoredMessage } from "../../message.ts";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
 import {
   CREATE_TOPIC_CODEC,
   DELETE_TOPIC_CODEC,
@@ -14,14 +14,14 @@ import {
   EVICT_TOPICS_CODEC,
   PUBLISH_CODEC,
   UPDATE_TOPIC_CODEC,
-} from "../codec.js";
-import type { EmptyTopic, TopicCommand } from "../commands.js";
-import type { Topic, Topics } from "../topics.js";
-import { applyEvictTopics, evictableAmong, evictionTest } from "./eviction.js";
-import { CREATE_TOPIC_GROWTH, PUBLISH_GROWTH } from "./growth.js";
-import { topicLoader } from "./load.js";
-import { applyPublish, isOfSession } from "./publish.js";
-import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
+} from "../codec.ts";
+import type { EmptyTopic, TopicCommand } from "../commands.ts";
+import type { Topic, Topics } from "../topics.ts";
+import { applyEvictTopics, evictableAmong, evictionTest } from "./eviction.ts";
+import { CREATE_TOPIC_GROWTH, PUBLISH_GROWTH } from "./growth.ts";
+import { topicLoader } from "./load.ts";
+import { applyPublish, isOfSession } from "./publish.ts";
+import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.ts";
 
 interface TopicQueries {
   readonly topics: Pick<

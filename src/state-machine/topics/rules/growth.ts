@@ -1,16 +1,16 @@
 /** Estimates, for admission control, the resources that publishes and new topics need. */
 
-import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
-import type { GrowthRules } from "../../feature.js";
-import { keyCost, newTopicCost, publisherCost } from "../../footprint.js";
-import type { OutgoingMessage } from "../../message.js";
-import { bodyBytes } from "../../message.js";
-import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
-import { PUBLISHERS_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import type { CreateTopicCommand, PublishCommand } from "../commands.js";
-import type { Topic } from "../topics.js";
-import { type Attributed, publisherOfCommand } from "./command-publisher.js";
+import { topicPoolOf } from "../../../base/topic-names/topic-pool.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { keyCost, newTopicCost, publisherCost } from "../../footprint.ts";
+import type { OutgoingMessage } from "../../message.ts";
+import { bodyBytes } from "../../message.ts";
+import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.ts";
+import { PUBLISHERS_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import type { CreateTopicCommand, PublishCommand } from "../commands.ts";
+import type { Topic } from "../topics.ts";
+import { type Attributed, publisherOfCommand } from "./command-publisher.ts";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
   // Allow an empty retained message on a full disk, because it deletes the stored one (MQTT 5.0, 3.3.1.3).

@@ -2,15 +2,15 @@
  * Restores the topics from the state store, followed by the retained messages and idempotency keys that refer
  * to them.
  */
-import { ownedCopy } from "../../../base/codec/owned-copy.js";
-import type { Loader, Loading } from "../../feature.js";
-import { COSTS, keyCost, publisherCost, retainedCost, retainedOutside } from "../../footprint.js";
-import { corruptStateError, recordNumberOf, type StateRecord } from "../../records/records.js";
-import type { State } from "../../state.js";
-import { NO_TOPIC_ID } from "../idempotency.js";
-import { KeyEntry } from "../key-lists.js";
-import { RetainedMessage } from "../retained-message.js";
-import { decodeIdempotency, decodeRetained, idempotencyRecordKey } from "../topic-records.js";
+import { ownedCopy } from "../../../base/codec/owned-copy.ts";
+import type { Loader, Loading } from "../../feature.ts";
+import { COSTS, keyCost, publisherCost, retainedCost, retainedOutside } from "../../footprint.ts";
+import { corruptStateError, recordNumberOf, type StateRecord } from "../../records/records.ts";
+import type { State } from "../../state.ts";
+import { NO_TOPIC_ID } from "../idempotency.ts";
+import { KeyEntry } from "../key-lists.ts";
+import { RetainedMessage } from "../retained-message.ts";
+import { decodeIdempotency, decodeRetained, idempotencyRecordKey } from "../topic-records.ts";
 
 /**
  * The memory is checked again after every so many retained messages, because each also adds its topic to the

@@ -3,9 +3,9 @@
  * appended or none.
  */
 
-import { assertInvariant } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
+import { assertInvariant } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
 import {
   type CommandResult,
   clientNumberOf,
@@ -14,25 +14,25 @@ import {
   type EffectList,
   INVALID_PAYLOAD,
   type Published,
-} from "../../effects.js";
-import type { OutgoingMessage } from "../../message.js";
-import { bodyBytes, storedMessage } from "../../message.js";
-import { Needs, type TopicWrite } from "../../needs.js";
-import { publisherBytes } from "../../publisher.js";
-import { HIGHER_LIMITS_SINCE } from "../../replay-rules.js";
-import { chargeBudget } from "../../retention/rules/budgets.js";
-import type { Checked } from "../../schemas/commands.js";
-import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
-import { connectedSession, type State } from "../../state.js";
-import type { PublishCommand } from "../commands.js";
-import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
-import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
-import type { MutableTopic } from "../topics.js";
-import { checkCapacity, checkRetentionBudgets } from "./capacity.js";
-import { type Charged, chargedUser } from "./charged-user.js";
-import { type Attributed, publisherOfCommand } from "./command-publisher.js";
-import { checkPublish, lastRetained } from "./growth.js";
-import { createTopic, endTopic } from "./topic-commands.js";
+} from "../../effects.ts";
+import type { OutgoingMessage } from "../../message.ts";
+import { bodyBytes, storedMessage } from "../../message.ts";
+import { Needs, type TopicWrite } from "../../needs.ts";
+import { publisherBytes } from "../../publisher.ts";
+import { HIGHER_LIMITS_SINCE } from "../../replay-rules.ts";
+import { chargeBudget } from "../../retention/rules/budgets.ts";
+import type { Checked } from "../../schemas/commands.ts";
+import { CHANGED_PROGRESS } from "../../sessions/session-state.ts";
+import { connectedSession, type State } from "../../state.ts";
+import type { PublishCommand } from "../commands.ts";
+import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.ts";
+import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.ts";
+import type { MutableTopic } from "../topics.ts";
+import { checkCapacity, checkRetentionBudgets } from "./capacity.ts";
+import { type Charged, chargedUser } from "./charged-user.ts";
+import { type Attributed, publisherOfCommand } from "./command-publisher.ts";
+import { checkPublish, lastRetained } from "./growth.ts";
+import { createTopic, endTopic } from "./topic-commands.ts";
 
 /** The approximate disk overhead of one stored message, in addition to its body. */
 const RECORD_BYTES = 16;

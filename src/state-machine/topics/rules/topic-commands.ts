@@ -3,28 +3,28 @@
  * also removes its retained message and idempotency keys.
  */
 
-import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
-import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.js";
-import { type CommandResult, DONE, type EffectList } from "../../effects.js";
+import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.ts";
+import { topicPoolOf } from "../../../base/topic-names/topic-pool.ts";
+import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
+import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
 import {
   BRIDGE_STATES_SINCE,
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
   TOPIC_POOLS_SINCE,
-} from "../../replay-rules.js";
-import type { State } from "../../state.js";
+} from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
   EndTopicsCommand,
   Retention,
   UpdateTopicCommand,
-} from "../commands.js";
-import { retentionOf } from "../topic-records.js";
-import type { MutableTopic, Topic } from "../topics.js";
-import { type Charged, chargedUser } from "./charged-user.js";
+} from "../commands.ts";
+import { retentionOf } from "../topic-records.ts";
+import type { MutableTopic, Topic } from "../topics.ts";
+import { type Charged, chargedUser } from "./charged-user.ts";
 
 const BAD_RETENTION: CommandResult = Object.freeze({
   kind: "failed",

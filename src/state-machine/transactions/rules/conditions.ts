@@ -3,13 +3,13 @@
  * reads only replicated state, including the time, so all nodes get the same result.
  */
 
-import type { CommandActor } from "../../access/commands.js";
-import { isJobDenied } from "../../consumers/rules/workers.js";
-import type { CommandResult } from "../../effects.js";
-import type { StoredMessage } from "../../message.js";
-import { tagAt } from "../../records/records.js";
-import type { State } from "../../state.js";
-import type { HeldJob, TransactionCommand, VersionCondition } from "../commands.js";
+import type { CommandActor } from "../../access/commands.ts";
+import { isJobDenied } from "../../consumers/rules/workers.ts";
+import type { CommandResult } from "../../effects.ts";
+import type { StoredMessage } from "../../message.ts";
+import { tagAt } from "../../records/records.ts";
+import type { State } from "../../state.ts";
+import type { HeldJob, TransactionCommand, VersionCondition } from "../commands.ts";
 
 /** Returns the error for a transaction's first failed condition or lost lease, or `null` if all hold. */
 export function firstUnmet(

@@ -1,13 +1,13 @@
 /** Declares the feature for transactions, conditional publishes and patches. It has no state of its own. */
-import type { Identity } from "../../../base/access/model.js";
-import { mayWorkOnConsumer } from "../../consumers/rules/feature.js";
-import type { Feature } from "../../feature.js";
-import { mayStillReply } from "../../requests/rules/feature.js";
-import type { State } from "../../state.js";
-import { TRANSACTION_CODEC } from "../codec.js";
-import { isPatch, type TransactionCommand } from "../commands.js";
-import { isReply, TRANSACTION_GROWTH } from "./growth.js";
-import { applyTransaction } from "./transact.js";
+import type { Identity } from "../../../base/access/model.ts";
+import { mayWorkOnConsumer } from "../../consumers/rules/feature.ts";
+import type { Feature } from "../../feature.ts";
+import { mayStillReply } from "../../requests/rules/feature.ts";
+import type { State } from "../../state.ts";
+import { TRANSACTION_CODEC } from "../codec.ts";
+import { isPatch, type TransactionCommand } from "../commands.ts";
+import { isReply, TRANSACTION_GROWTH } from "./growth.ts";
+import { applyTransaction } from "./transact.ts";
 
 export const TRANSACTIONS = {
   commands: {

@@ -1,13 +1,13 @@
 /** Estimates, for admission control, the resources that a transaction needs, as the sum over its writes. */
-import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import type { CommandActor } from "../../access/commands.js";
-import { checkDelay } from "../../delays/rules/growth.js";
-import type { GrowthRules } from "../../feature.js";
-import { textCost } from "../../footprint.js";
-import { bodyBytes } from "../../message.js";
-import { JITTER_BYTES, type Needs } from "../../needs.js";
-import type { State } from "../../state.js";
-import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
+import type { CommandActor } from "../../access/commands.ts";
+import { checkDelay } from "../../delays/rules/growth.ts";
+import type { GrowthRules } from "../../feature.ts";
+import { textCost } from "../../footprint.ts";
+import { bodyBytes } from "../../message.ts";
+import { JITTER_BYTES, type Needs } from "../../needs.ts";
+import type { State } from "../../state.ts";
+import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
 import {
   checkIdempotencyKey,
   checkSharedSubscriptions,
@@ -15,9 +15,9 @@ import {
   demandRetainedBytes,
   isReceived,
   PUBLISH_GROWTH,
-} from "../../topics/rules/growth.js";
-import type { IdempotencyRecord } from "../../topics/topic-records.js";
-import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } from "../commands.js";
+} from "../../topics/rules/growth.ts";
+import type { IdempotencyRecord } from "../../topics/topic-records.ts";
+import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } from "../commands.ts";
 
 export type TransactionWithActor = TransactionCommand & { readonly actor?: CommandActor };
 

@@ -1,13 +1,13 @@
 /** Applies a JSON merge patch to a retained message, producing the complete message to publish. */
-import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.js";
-import type { EffectList, Failed } from "../../effects.js";
-import type { OutgoingMessage } from "../../message.js";
-import { ADMISSION_SINCE } from "../../replay-rules.js";
-import type { State } from "../../state.js";
-import type { Inheriting } from "../../topics/rules/publish.js";
-import type { ImmediateWrite } from "../commands.js";
-import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.js";
-import { retainedOf } from "./conditions.js";
+import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.ts";
+import type { EffectList, Failed } from "../../effects.ts";
+import type { OutgoingMessage } from "../../message.ts";
+import { ADMISSION_SINCE } from "../../replay-rules.ts";
+import type { State } from "../../state.ts";
+import type { Inheriting } from "../../topics/rules/publish.ts";
+import type { ImmediateWrite } from "../commands.ts";
+import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.ts";
+import { retainedOf } from "./conditions.ts";
 
 /**
  * The limit on the bytes of retained messages that patches may copy per log entry. Since cluster version 8,

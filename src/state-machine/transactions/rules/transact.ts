@@ -3,31 +3,31 @@
  * it changes anything.
  */
 
-import type { Envelope } from "../../command.js";
-import { CONSUMERS } from "../../consumers/rules/feature.js";
-import { storeDelay } from "../../delays/rules/delay-commands.js";
+import type { Envelope } from "../../command.ts";
+import { CONSUMERS } from "../../consumers/rules/feature.ts";
+import { storeDelay } from "../../delays/rules/delay-commands.ts";
 import {
   type CommandResult,
   DISPLACED,
   type EffectList,
   type Failed,
   INVALID_PAYLOAD,
-} from "../../effects.js";
-import type { OutgoingMessage } from "../../message.js";
-import { Needs } from "../../needs.js";
-import { clientPublisher } from "../../publisher.js";
-import { ADMISSION_SINCE } from "../../replay-rules.js";
-import { applyReply } from "../../requests/rules/feature.js";
-import type { Checked } from "../../schemas/commands.js";
-import type { State } from "../../state.js";
-import { NO_TOPIC_ID } from "../../topics/idempotency.js";
-import { checkCapacity } from "../../topics/rules/capacity.js";
-import { chargedUser } from "../../topics/rules/charged-user.js";
-import { acceptInOrder, published, repeated, storePublish, withReceipt } from "../../topics/rules/publish.js";
-import { isPatch, type Write } from "../commands.js";
-import { firstUnmet } from "./conditions.js";
-import { checkWrites, isReply, originalTransactionResult, type TransactionWithActor } from "./growth.js";
-import { patchRetainedMessage } from "./patch.js";
+} from "../../effects.ts";
+import type { OutgoingMessage } from "../../message.ts";
+import { Needs } from "../../needs.ts";
+import { clientPublisher } from "../../publisher.ts";
+import { ADMISSION_SINCE } from "../../replay-rules.ts";
+import { applyReply } from "../../requests/rules/feature.ts";
+import type { Checked } from "../../schemas/commands.ts";
+import type { State } from "../../state.ts";
+import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
+import { checkCapacity } from "../../topics/rules/capacity.ts";
+import { chargedUser } from "../../topics/rules/charged-user.ts";
+import { acceptInOrder, published, repeated, storePublish, withReceipt } from "../../topics/rules/publish.ts";
+import { isPatch, type Write } from "../commands.ts";
+import { firstUnmet } from "./conditions.ts";
+import { checkWrites, isReply, originalTransactionResult, type TransactionWithActor } from "./growth.ts";
+import { patchRetainedMessage } from "./patch.ts";
 
 export function applyTransaction(
   state: State,

@@ -21,12 +21,12 @@
  */
 
 import { crc32 } from "node:zlib";
-import { assertInvariant } from "../../../base/errors.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
-import { isSamePublisher, type Publisher } from "../../../state-machine/publisher.js";
-import { decodeStoredPublisher, storedPublisherBytesMax, writeStoredPublisher } from "./stored-publisher.js";
-import { RecordReader, UTF8_BYTES_PER_UNIT, writeVarint } from "./varints.js";
+import { assertInvariant } from "../../../base/errors.ts";
+import { NO_PROPERTIES } from "../../../state-machine/command.ts";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.ts";
+import { isSamePublisher, type Publisher } from "../../../state-machine/publisher.ts";
+import { decodeStoredPublisher, storedPublisherBytesMax, writeStoredPublisher } from "./stored-publisher.ts";
+import { RecordReader, UTF8_BYTES_PER_UNIT, writeVarint } from "./varints.ts";
 
 export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;

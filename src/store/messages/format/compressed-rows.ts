@@ -12,9 +12,9 @@
  * well.
  */
 
-import type { BlockEntry } from "./block.js";
-import { deflate, inflate } from "./piece.js";
-import { RecordReader, VARINT_BYTES_MAX, writeVarint } from "./varints.js";
+import type { BlockEntry } from "./block.ts";
+import { deflate, inflate } from "./piece.ts";
+import { RecordReader, VARINT_BYTES_MAX, writeVarint } from "./varints.ts";
 
 export const ROWS_PER_PAGE = 256;
 /** The approximate size of one index row after compression. */

@@ -31,11 +31,11 @@
  */
 
 import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
-import { assertInvariant } from "../../../base/errors.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
-import type { Publisher } from "../../../state-machine/publisher.js";
-import { MessageView } from "../../series/message-view.js";
+import { assertInvariant } from "../../../base/errors.ts";
+import { NO_PROPERTIES } from "../../../state-machine/command.ts";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.ts";
+import type { Publisher } from "../../../state-machine/publisher.ts";
+import { MessageView } from "../../series/message-view.ts";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -50,10 +50,10 @@ import {
   type Scratch,
   scratch,
   sealBlock,
-} from "./block.js";
-import { storeCorrupt } from "./segment-format.js";
-import { decodeStoredPublisher } from "./stored-publisher.js";
-import { RecordReader, writeVarint } from "./varints.js";
+} from "./block.ts";
+import { storeCorrupt } from "./segment-format.ts";
+import { decodeStoredPublisher } from "./stored-publisher.ts";
+import { RecordReader, writeVarint } from "./varints.ts";
 
 export const MESSAGE_PIECE = 0xffff_fffe;
 export const TIME_PIECE = 0xffff_fffd;

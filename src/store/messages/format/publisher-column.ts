@@ -3,9 +3,9 @@
  * the table refers to its publisher by an offset in this buffer. A topic's consecutive messages usually have
  * the same publisher, and then share one copy.
  */
-import type { Publisher } from "../../../state-machine/publisher.js";
-import { decodeStoredPublisher, storedPublisherBytesMax, writeStoredPublisher } from "./stored-publisher.js";
-import { RecordReader, VARINT_BYTES_MAX, writeVarint } from "./varints.js";
+import type { Publisher } from "../../../state-machine/publisher.ts";
+import { decodeStoredPublisher, storedPublisherBytesMax, writeStoredPublisher } from "./stored-publisher.ts";
+import { RecordReader, VARINT_BYTES_MAX, writeVarint } from "./varints.ts";
 
 /** The offset that stands for no publisher. The buffer starts with an empty entry, a length of 0. */
 export const NO_PUBLISHER = 0;

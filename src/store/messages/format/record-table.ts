@@ -3,11 +3,11 @@
  * after they are decompressed. They are stored in typed arrays outside the JavaScript heap, not as objects.
  */
 
-import type { Scheduler } from "../../../../common/scheduler.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import { encodedBytesMaxOf } from "./block.js";
-import { type EncodedRecord, encodePieceRecord, type PieceCursor } from "./piece.js";
-import { PublisherColumn } from "./publisher-column.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import { encodedBytesMaxOf } from "./block.ts";
+import { type EncodedRecord, encodePieceRecord, type PieceCursor } from "./piece.ts";
+import { PublisherColumn } from "./publisher-column.ts";
 
 /**
  * The memory per message in a `RecordTable`, excluding its record. The offset and the timestamp take 8 bytes

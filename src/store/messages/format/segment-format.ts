@@ -9,8 +9,8 @@
  * number is valid. Numbers are little-endian, and positions are doubles that hold safe integers.
  */
 import { crc32 } from "node:zlib";
-import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../../common/errors.js";
-import { FatalError } from "../../../base/errors.js";
+import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../../common/errors.ts";
+import { FatalError } from "../../../base/errors.ts";
 
 export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // ASCII "JGSG", which identifies a segment file.

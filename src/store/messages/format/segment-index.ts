@@ -2,8 +2,8 @@
  * The index of one segment: each topic's summary and blocks, and the groups by position. `GrowingIndex`
  * serves the active segment and stores columns of numbers, to avoid an object for each block.
  */
-import { lowerBound } from "../../../../common/search.js";
-import type { BlockEntry, GroupHead } from "./block.js";
+import { lowerBound } from "../../../../common/search.ts";
+import type { BlockEntry, GroupHead } from "./block.ts";
 
 /** One topic's totals within a segment. */
 export interface TopicSummary {

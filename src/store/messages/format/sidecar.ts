@@ -21,10 +21,10 @@
  */
 
 import { crc32 } from "node:zlib";
-import type { Scheduler } from "../../../../common/scheduler.js";
-import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
-import { encodeRowPage, ROWS_PER_PAGE } from "./compressed-rows.js";
-import type { GrowingIndex, TopicSummary } from "./segment-index.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import { type BlockEntry, ROW_BYTES, scratch } from "./block.ts";
+import { encodeRowPage, ROWS_PER_PAGE } from "./compressed-rows.ts";
+import type { GrowingIndex, TopicSummary } from "./segment-index.ts";
 
 export const SIDECAR_HEADER_BYTES = 56;
 export const TOPIC_BYTES = 48;

@@ -2,11 +2,11 @@
  * Encodes a message's publisher in a message file: its length as a varint, and then the encoding of
  * publisher-codec.ts. The length lets a reader skip or copy a publisher without decoding it.
  */
-import { ByteReader } from "../../../base/codec/byte-reader.js";
-import { ByteWriter } from "../../../base/codec/byte-writer.js";
-import { type Publisher, publisherBytes } from "../../../state-machine/publisher.js";
-import { readPublisher, writePublisher } from "../../../state-machine/publisher-codec.js";
-import { UTF8_BYTES_PER_UNIT, writeVarint } from "./varints.js";
+import { ByteReader } from "../../../base/codec/byte-reader.ts";
+import { ByteWriter } from "../../../base/codec/byte-writer.ts";
+import { type Publisher, publisherBytes } from "../../../state-machine/publisher.ts";
+import { readPublisher, writePublisher } from "../../../state-machine/publisher-codec.ts";
+import { UTF8_BYTES_PER_UNIT, writeVarint } from "./varints.ts";
 
 /** The stored size of "no publisher": its length, and one byte. */
 const NONE_BYTES = 2;

@@ -17,9 +17,9 @@
  */
 
 import { crc32 } from "node:zlib";
-import { lowerBound } from "../../../../common/search.js";
-import type { Hole } from "../../repairs.js";
-import { storeCorrupt } from "./segment-format.js";
+import { lowerBound } from "../../../../common/search.ts";
+import type { Hole } from "../../repairs.ts";
+import { storeCorrupt } from "./segment-format.ts";
 
 const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;

@@ -1,5 +1,5 @@
 /** Writes and reads the variable-length fields of message files. */
-import { assertInvariant } from "../../../base/errors.js";
+import { assertInvariant } from "../../../base/errors.ts";
 
 export const VARINT_BYTES_MAX = 8;
 /** UTF-8 needs at most three bytes for each UTF-16 code unit of a JavaScript string. */

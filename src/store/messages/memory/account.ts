@@ -3,8 +3,8 @@
  * set of topics is represented by exactly one `RetentionAccount` object, which can therefore be used as a map
  * key.
  */
-import type { RetentionRule } from "../../../state-machine/command.js";
-import type { TopicLimits } from "../../retention-store.js";
+import type { RetentionRule } from "../../../state-machine/command.ts";
+import type { TopicLimits } from "../../retention-store.ts";
 
 /**
  * A set of topics whose disk usage retention adds up. The topics share the same retention rule, or have none,

@@ -4,8 +4,8 @@
  * A change only marks the branches above it as outdated, and the next search recomputes those.
  */
 
-import { Heap } from "../../../state-machine/heap.js";
-import type { SizeFigure } from "../../message-store.js";
+import { Heap } from "../../../state-machine/heap.ts";
+import type { SizeFigure } from "../../message-store.ts";
 
 const CHILDREN_MAX = 8;
 /** The number of levels of nodes, which is enough for leaves with numbers below 2 ** 27. */

@@ -3,9 +3,9 @@
  * readers as gaps.
  */
 
-import type { ReadPage, ReadQuery, TopicSelection } from "../../message-store.js";
-import { type Hole, UNKNOWN_TOPIC } from "../../repairs.js";
-import type { TopicTable } from "./topic-table.js";
+import type { ReadPage, ReadQuery, TopicSelection } from "../../message-store.ts";
+import { type Hole, UNKNOWN_TOPIC } from "../../repairs.ts";
+import type { TopicTable } from "./topic-table.ts";
 
 /**
  * Returns whether a range of lost messages still matters. It does not if the messages would be gone anyway,

@@ -5,9 +5,9 @@
  * collected. A busy node would then accumulate garbage of several times their size.
  */
 
-import { bodyBytes, type StoredMessage, type TopicRef } from "../../../state-machine/message.js";
-import { type Publisher, publisherBytes } from "../../../state-machine/publisher.js";
-import { encodedBytesMaxOf } from "../format/block.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../../state-machine/message.ts";
+import { type Publisher, publisherBytes } from "../../../state-machine/publisher.ts";
+import { encodedBytesMaxOf } from "../format/block.ts";
 
 /**
  * The size of a page, and the minimum size of its buffer for bodies. Both put a page's buffers above the

@@ -6,8 +6,8 @@
  * The index on disk does not record QoS, so this covers only messages appended since the store was opened.
  * Older ones may have any QoS; retention/qos0-scan.ts reads them when that matters.
  */
-import { firstIndex } from "../../../../common/search.js";
-import type { ReadPage, ReadQuery, TopicSelection } from "../../message-store.js";
+import { firstIndex } from "../../../../common/search.ts";
+import type { ReadPage, ReadQuery, TopicSelection } from "../../message-store.ts";
 
 /**
  * The size from which an unbroken sequence of QoS 0 messages in a topic is worth skipping. A session does not

@@ -2,9 +2,9 @@
  * Buffers the newest messages in memory, for readers near the head of the stream and until they are written
  * to disk. Positions are contiguous, so a position maps directly to a slot.
  */
-import { assertInvariant } from "../../../base/errors.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../../../state-machine/message.js";
-import { HELD_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
+import { assertInvariant } from "../../../base/errors.ts";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../../state-machine/message.ts";
+import { HELD_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.ts";
 
 /**
  * The maximum memory that a buffered message uses in addition to its payload and properties. It covers the

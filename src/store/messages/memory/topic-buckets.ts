@@ -3,10 +3,10 @@
  * ones, can then skip most buckets. Unlike a sorted index, a summary costs an append only a few comparisons.
  */
 
-import type { Scheduler } from "../../../../common/scheduler.js";
-import type { SizeFigure, SizeSearch } from "../../message-store.js";
-import { ORDINARY, type RetentionAccount } from "./account.js";
-import { Bound, Bounded, BoundTree } from "./bound-tree.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import type { SizeFigure, SizeSearch } from "../../message-store.ts";
+import { ORDINARY, type RetentionAccount } from "./account.ts";
+import { Bound, Bounded, BoundTree } from "./bound-tree.ts";
 
 /** The number of ids in a bucket, which has one bit of a mask for each. */
 const BUCKET_IDS = 32;

@@ -4,15 +4,15 @@
  * of a gap.
  */
 
-import type { Scheduler } from "../../../../common/scheduler.js";
-import type { TopicRef } from "../../../state-machine/message.js";
-import type { TopicSelection } from "../../message-store.js";
-import type { BacklogFloor } from "../format/trims.js";
-import { ORDINARY, type RetentionAccount } from "./account.js";
-import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.js";
-import { Qos0Runs, type TopicQos } from "./qos0-runs.js";
-import type { RecentMessages } from "./recent-messages.js";
-import { TopicBuckets } from "./topic-buckets.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import type { TopicRef } from "../../../state-machine/message.ts";
+import type { TopicSelection } from "../../message-store.ts";
+import type { BacklogFloor } from "../format/trims.ts";
+import { ORDINARY, type RetentionAccount } from "./account.ts";
+import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.ts";
+import { Qos0Runs, type TopicQos } from "./qos0-runs.ts";
+import type { RecentMessages } from "./recent-messages.ts";
+import { TopicBuckets } from "./topic-buckets.ts";
 
 export interface StoredTopicState extends TopicQos {
   ref: TopicRef;

@@ -1,6 +1,6 @@
 /** Reads blocks and groups of a segment and verifies their checksums. */
-import { readFully } from "../../../../common/disk.js";
-import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
+import { readFully } from "../../../../common/disk.ts";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.ts";
 import {
   type BlockEntry,
   decodeBlock,
@@ -11,7 +11,7 @@ import {
   isIntactBlock,
   type Scratch,
   scratch,
-} from "../format/block.js";
+} from "../format/block.ts";
 import {
   decodePieceRecord,
   type EncodedRecord,
@@ -20,9 +20,9 @@ import {
   type OpenPiece,
   openPiece,
   PieceCursor,
-} from "../format/piece.js";
-import { storeCorrupt } from "../format/segment-format.js";
-import type { SegmentHandle } from "../segments/segment-catalog.js";
+} from "../format/piece.ts";
+import { storeCorrupt } from "../format/segment-format.ts";
+import type { SegmentHandle } from "../segments/segment-catalog.ts";
 
 /**
  * Reads a byte range of a segment, into the buffer `reusableBuffer` if it is large enough. Throws

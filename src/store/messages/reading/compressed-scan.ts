@@ -5,17 +5,17 @@
  * at once. To avoid doing so for every page, a long range of messages is decompressed, sorted and cached.
  * With many readers at different positions, shorter ranges are used, so that all fit in the cache.
  */
-import type { Scheduler } from "../../../../common/scheduler.js";
-import { lowerBound } from "../../../../common/search.js";
-import { decodeBlockEntry, scratch } from "../format/block.js";
-import { contentBytesOf, decodePieceRecord, MESSAGE_PIECE, openPiece, PieceCursor } from "../format/piece.js";
-import { type RecordColumns, RecordTable, TABLE_ROW_BYTES } from "../format/record-table.js";
-import { storeCorrupt } from "../format/segment-format.js";
-import type { TopicTable } from "../memory/topic-table.js";
-import { ReadCache } from "../segments/read-cache.js";
-import type { Segment, SegmentHandle, StorePorts } from "../segments/segment-catalog.js";
-import { openGroup, readSegmentBytes } from "./block-reader.js";
-import type { PageReadState } from "./recent-reader.js";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import { lowerBound } from "../../../../common/search.ts";
+import { decodeBlockEntry, scratch } from "../format/block.ts";
+import { contentBytesOf, decodePieceRecord, MESSAGE_PIECE, openPiece, PieceCursor } from "../format/piece.ts";
+import { type RecordColumns, RecordTable, TABLE_ROW_BYTES } from "../format/record-table.ts";
+import { storeCorrupt } from "../format/segment-format.ts";
+import type { TopicTable } from "../memory/topic-table.ts";
+import { ReadCache } from "../segments/read-cache.ts";
+import type { Segment, SegmentHandle, StorePorts } from "../segments/segment-catalog.ts";
+import { openGroup, readSegmentBytes } from "./block-reader.ts";
+import type { PageReadState } from "./recent-reader.ts";
 
 /** The maximum number of decompressed ranges in the cache, which is searched linearly. */
 const RANGES_MAX = 256;

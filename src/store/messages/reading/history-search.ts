@@ -5,14 +5,14 @@
  * A window without these topics costs only an index lookup. The window grows while it finds few messages and
  * is halved when it overflows the page, so the number of reads is logarithmic in the distance.
  */
-import { FairQueue } from "../../../../common/fair-queue.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
-import type { HistoryStartQuery, ReadPage, ReadQuery, TopicSelection } from "../../message-store.js";
-import type { RecentMessages } from "../memory/recent-messages.js";
-import type { StoredTopicState, TopicTable } from "../memory/topic-table.js";
-import type { SegmentCatalog } from "../segments/segment-catalog.js";
-import type { SegmentReader } from "./segment-reader.js";
-import { positionBefore } from "./time-search.js";
+import { FairQueue } from "../../../../common/fair-queue.ts";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.ts";
+import type { HistoryStartQuery, ReadPage, ReadQuery, TopicSelection } from "../../message-store.ts";
+import type { RecentMessages } from "../memory/recent-messages.ts";
+import type { StoredTopicState, TopicTable } from "../memory/topic-table.ts";
+import type { SegmentCatalog } from "../segments/segment-catalog.ts";
+import type { SegmentReader } from "./segment-reader.ts";
+import { positionBefore } from "./time-search.ts";
 
 const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;

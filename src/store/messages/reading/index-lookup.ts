@@ -2,10 +2,10 @@
  * Decides how to read a segment: by scanning it, or by looking up topics in its index. In the second case, it also
  * selects the blocks to fetch.
  */
-import type { BlockEntry } from "../format/block.js";
-import type { SegmentIndex, TopicSummary } from "../format/segment-index.js";
-import type { Segment } from "../segments/segment-catalog.js";
-import { NOTHING_VISIBLE, type PageReadState } from "./recent-reader.js";
+import type { BlockEntry } from "../format/block.ts";
+import type { SegmentIndex, TopicSummary } from "../format/segment-index.ts";
+import type { Segment } from "../segments/segment-catalog.ts";
+import { NOTHING_VISIBLE, type PageReadState } from "./recent-reader.ts";
 
 /**
  * A wildcard read uses a segment's index, instead of scanning the segment, if at most `TOPICS_BY_INDEX_MAX`

@@ -2,9 +2,9 @@
  * Reads pages from the messages in memory. For a few topics it follows the links between each topic's
  * messages, and for many topics it scans all messages.
  */
-import { PageBuilder, type ReadPage, type ReadQuery, type TopicSelection } from "../../message-store.js";
-import type { RecentMessages } from "../memory/recent-messages.js";
-import type { StoredTopicState, TopicTable } from "../memory/topic-table.js";
+import { PageBuilder, type ReadPage, type ReadQuery, type TopicSelection } from "../../message-store.ts";
+import type { RecentMessages } from "../memory/recent-messages.ts";
+import type { StoredTopicState, TopicTable } from "../memory/topic-table.ts";
 
 /**
  * Limits on finding a topic's messages in memory through their linked list. Scanning all messages is faster

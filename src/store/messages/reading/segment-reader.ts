@@ -2,23 +2,23 @@
  * Reads by cursor: older messages from the segments, newer ones from memory. A few topics are read by index
  * and merged by position; many topics are read by scanning whole groups.
  */
-import { JangadaError } from "../../../base/errors.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { ReadPage, ReadQuery } from "../../message-store.js";
-import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "../format/block.js";
-import { diskError } from "../format/segment-format.js";
-import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "../memory/recent-messages.js";
-import type { TopicTable } from "../memory/topic-table.js";
+import { JangadaError } from "../../../base/errors.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { ReadPage, ReadQuery } from "../../message-store.ts";
+import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "../format/block.ts";
+import { diskError } from "../format/segment-format.ts";
+import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "../memory/recent-messages.ts";
+import type { TopicTable } from "../memory/topic-table.ts";
 import {
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
   SegmentReplaced,
-} from "../segments/segment-catalog.js";
-import { type BlockFile, openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
-import type { CompressedScan } from "./compressed-scan.js";
-import { pick, topicsByIndex } from "./index-lookup.js";
-import { type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
+} from "../segments/segment-catalog.ts";
+import { type BlockFile, openGroup, readBlocks, readSegmentBytes } from "./block-reader.ts";
+import type { CompressedScan } from "./compressed-scan.ts";
+import { pick, topicsByIndex } from "./index-lookup.ts";
+import { type PageReadState, RecentReader, waitingTopics } from "./recent-reader.ts";
 
 /**
  * The limit on the bytes fetched per disk read when a segment file is scanned sequentially. Messages that

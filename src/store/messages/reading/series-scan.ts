@@ -2,21 +2,21 @@
  * Reads many messages of one topic from disk in a maintenance task, for a time series or its summaries. The
  * main thread only lists the blocks to read, and does not decode the messages.
  */
-import type { DiskFile } from "../../../../common/disk.js";
-import { firstIndex } from "../../../../common/search.js";
-import { limits } from "../../../base/limits/limits.js";
-import { zoneNamed } from "../../../config/zone.js";
-import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
-import { dateIn } from "../../../state-machine/stream/calendar.js";
-import { LocalTime } from "../../series/local-time.js";
-import { MessageView } from "../../series/message-view.js";
-import { PageCollector } from "../../series/page-collector.js";
-import type { PositionRange, ScannedPage, ScanPlan } from "../../series/scan.js";
-import type { BlockEntry } from "../format/block.js";
-import { type EncodedRecord, peekPieceRecord, viewPieceRecord } from "../format/piece.js";
-import type { SegmentCatalog, StorePorts } from "../segments/segment-catalog.js";
-import { SharedReads } from "../segments/shared-reads.js";
-import { type BlockFile, type Decode, readBlocksAs } from "./block-reader.js";
+import type { DiskFile } from "../../../../common/disk.ts";
+import { firstIndex } from "../../../../common/search.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { zoneNamed } from "../../../config/zone.ts";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.ts";
+import { dateIn } from "../../../state-machine/stream/calendar.ts";
+import { LocalTime } from "../../series/local-time.ts";
+import { MessageView } from "../../series/message-view.ts";
+import { PageCollector } from "../../series/page-collector.ts";
+import type { PositionRange, ScannedPage, ScanPlan } from "../../series/scan.ts";
+import type { BlockEntry } from "../format/block.ts";
+import { type EncodedRecord, peekPieceRecord, viewPieceRecord } from "../format/piece.ts";
+import type { SegmentCatalog, StorePorts } from "../segments/segment-catalog.ts";
+import { SharedReads } from "../segments/shared-reads.ts";
+import { type BlockFile, type Decode, readBlocksAs } from "./block-reader.ts";
 
 /**
  * Approximate limits on the data that one task reads. The number of blocks of messages is limited too,

@@ -3,26 +3,26 @@
  * It runs in memory if possible. Otherwise it first finds the segment, and then searches the block headers
  * within that segment.
  */
-import { lowerBound } from "../../../../common/search.js";
-import { JangadaError } from "../../../base/errors.js";
+import { lowerBound } from "../../../../common/search.ts";
+import { JangadaError } from "../../../base/errors.ts";
 import {
   BLOCK_HEADER_BYTES,
   decodeBlock,
   decodeBlockEntry,
   decodeBlockStart,
   GROUP_HEADER_BYTES,
-} from "../format/block.js";
-import { MESSAGE_PIECE, openPiece, positionSince, TIME_PIECE } from "../format/piece.js";
-import { diskError, storeCorrupt } from "../format/segment-format.js";
-import { TIMESTAMP } from "../memory/message-page.js";
-import type { RecentMessages } from "../memory/recent-messages.js";
+} from "../format/block.ts";
+import { MESSAGE_PIECE, openPiece, positionSince, TIME_PIECE } from "../format/piece.ts";
+import { diskError, storeCorrupt } from "../format/segment-format.ts";
+import { TIMESTAMP } from "../memory/message-page.ts";
+import type { RecentMessages } from "../memory/recent-messages.ts";
 import {
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
   SegmentReplaced,
-} from "../segments/segment-catalog.js";
-import { openGroup, readSegmentBytes } from "./block-reader.js";
+} from "../segments/segment-catalog.ts";
+import { openGroup, readSegmentBytes } from "./block-reader.ts";
 
 /**
  * A placeholder topic for decoding blocks. The search uses only positions and timestamps, including those of

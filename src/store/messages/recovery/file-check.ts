@@ -2,11 +2,11 @@
  * Verifies a store file before it enters a snapshot, so that damage does not spread to peers. A segment that
  * grew since the last snapshot is checked only in its new part.
  */
-import { type Disk, type DiskFile, readWhole } from "../../../../common/disk.js";
-import { parseStoreFileName, SEGMENT_HEADER_BYTES, storeCorrupt } from "../format/segment-format.js";
-import { decodeTrims } from "../format/trims.js";
-import { SealedIndex } from "../segments/sealed-index.js";
-import { readBasePosition, walkGroups } from "../segments/segment-walk.js";
+import { type Disk, type DiskFile, readWhole } from "../../../../common/disk.ts";
+import { parseStoreFileName, SEGMENT_HEADER_BYTES, storeCorrupt } from "../format/segment-format.ts";
+import { decodeTrims } from "../format/trims.ts";
+import { SealedIndex } from "../segments/sealed-index.ts";
+import { readBasePosition, walkGroups } from "../segments/segment-walk.ts";
 
 /**
  * A store file that is about to enter a snapshot. The range from offset `from` up to offset `bytes` is

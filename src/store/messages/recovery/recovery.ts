@@ -13,14 +13,14 @@ import {
   readWhole,
   unlessMissing,
   writeAtomically,
-} from "../../../../common/disk.js";
-import { unlessDamaged } from "../../../../common/errors.js";
-import { lowerBound } from "../../../../common/search.js";
-import { FatalError } from "../../../base/errors.js";
-import type { StoreMark } from "../../message-store.js";
-import { UNKNOWN_TOPIC } from "../../repairs.js";
-import { parseSummaryFileName } from "../../series/summary-format.js";
-import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../format/block.js";
+} from "../../../../common/disk.ts";
+import { unlessDamaged } from "../../../../common/errors.ts";
+import { lowerBound } from "../../../../common/search.ts";
+import { FatalError } from "../../../base/errors.ts";
+import type { StoreMark } from "../../message-store.ts";
+import { UNKNOWN_TOPIC } from "../../repairs.ts";
+import { parseSummaryFileName } from "../../series/summary-format.ts";
+import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../format/block.ts";
 import {
   type MessageSegmentHeader,
   parseStoreFileName,
@@ -28,9 +28,9 @@ import {
   type StoreFileKind,
   storeCorrupt,
   storeFileName,
-} from "../format/segment-format.js";
-import { GrowingIndex } from "../format/segment-index.js";
-import { encodeSidecar } from "../format/sidecar.js";
+} from "../format/segment-format.ts";
+import { GrowingIndex } from "../format/segment-index.ts";
+import { encodeSidecar } from "../format/sidecar.ts";
 import {
   decodeTrims,
   encodeTrims,
@@ -39,20 +39,20 @@ import {
   type Trims,
   withDropped,
   withoutAbove,
-} from "../format/trims.js";
-import type { TopicTable } from "../memory/topic-table.js";
-import { partAbove } from "../reading/block-reader.js";
-import { SealedIndex } from "../segments/sealed-index.js";
+} from "../format/trims.ts";
+import type { TopicTable } from "../memory/topic-table.ts";
+import { partAbove } from "../reading/block-reader.ts";
+import { SealedIndex } from "../segments/sealed-index.ts";
 import {
   type SealedSegment,
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
   sealedSegment,
-} from "../segments/segment-catalog.js";
-import { readBasePosition, readMessageSegmentHeader, scanSegment } from "../segments/segment-walk.js";
-import { newActiveSegment } from "../writing/segment-writer.js";
-import { Salvage } from "./salvage.js";
+} from "../segments/segment-catalog.ts";
+import { readBasePosition, readMessageSegmentHeader, scanSegment } from "../segments/segment-walk.ts";
+import { newActiveSegment } from "../writing/segment-writer.ts";
+import { Salvage } from "./salvage.ts";
 
 /**
  * The current `.trims` file, which records the messages and segments that retention has removed. `number` is

@@ -5,13 +5,13 @@
  * which its messages end, and the store opens the directory that matches that point. A crash therefore never
  * leaves the old state with the new messages, or the reverse.
  */
-import { type Disk, readWhole, unlessMissing, writeFully } from "../../../../common/disk.js";
-import { assertInvariant } from "../../../base/errors.js";
-import type { StoreMark } from "../../message-store.js";
-import { parseStoreFileName, storeCorrupt, storeFileName } from "../format/segment-format.js";
-import { GrowingIndex } from "../format/segment-index.js";
-import { decodeTrims, isDropped } from "../format/trims.js";
-import { readBasePosition, scanSegment } from "../segments/segment-walk.js";
+import { type Disk, readWhole, unlessMissing, writeFully } from "../../../../common/disk.ts";
+import { assertInvariant } from "../../../base/errors.ts";
+import type { StoreMark } from "../../message-store.ts";
+import { parseStoreFileName, storeCorrupt, storeFileName } from "../format/segment-format.ts";
+import { GrowingIndex } from "../format/segment-index.ts";
+import { decodeTrims, isDropped } from "../format/trims.ts";
+import { readBasePosition, scanSegment } from "../segments/segment-walk.ts";
 
 /**
  * The names of the message directories: the one in use, the one staged from a snapshot, and the old one

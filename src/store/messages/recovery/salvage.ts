@@ -5,10 +5,10 @@
  * are used to skip the damage, and the missing messages get `UNKNOWN_TOPIC`.
  */
 
-import { type DiskFile, type Pace, readFully } from "../../../../common/disk.js";
-import { isUnreadableDataError } from "../../../../common/errors.js";
-import type { Scheduler } from "../../../../common/scheduler.js";
-import { UNKNOWN_TOPIC } from "../../repairs.js";
+import { type DiskFile, type Pace, readFully } from "../../../../common/disk.ts";
+import { isUnreadableDataError } from "../../../../common/errors.ts";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import { UNKNOWN_TOPIC } from "../../repairs.ts";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -19,13 +19,13 @@ import {
   isIntactBlock,
   type Scratch,
   scratch,
-} from "../format/block.js";
-import { isPiece, TIME_PIECE } from "../format/piece.js";
-import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../format/segment-format.js";
-import { GrowingIndex, type SegmentIndex } from "../format/segment-index.js";
-import type { SegmentMetadata } from "../format/sidecar.js";
-import { hasBlock } from "../reading/block-reader.js";
-import { indexBlock } from "../segments/segment-walk.js";
+} from "../format/block.ts";
+import { isPiece, TIME_PIECE } from "../format/piece.ts";
+import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../format/segment-format.ts";
+import { GrowingIndex, type SegmentIndex } from "../format/segment-index.ts";
+import type { SegmentMetadata } from "../format/sidecar.ts";
+import { hasBlock } from "../reading/block-reader.ts";
+import { indexBlock } from "../segments/segment-walk.ts";
 
 /** The number of bytes that are read and verified in one turn of the event loop. */
 const READ_BYTES = 256 * 1024;

@@ -5,12 +5,12 @@
  */
 
 import { crc32 } from "node:zlib";
-import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../../common/disk.js";
-import { lowerBound } from "../../../../common/search.js";
-import { type BlockEntry, ROW_BYTES, scratch } from "../format/block.js";
-import { COMPRESSED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "../format/compressed-rows.js";
-import { storeCorrupt } from "../format/segment-format.js";
-import type { SegmentIndex, TopicSummary } from "../format/segment-index.js";
+import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../../common/disk.ts";
+import { lowerBound } from "../../../../common/search.ts";
+import { type BlockEntry, ROW_BYTES, scratch } from "../format/block.ts";
+import { COMPRESSED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "../format/compressed-rows.ts";
+import { storeCorrupt } from "../format/segment-format.ts";
+import type { SegmentIndex, TopicSummary } from "../format/segment-index.ts";
 import {
   decodeRow,
   decodeSidecarHeader,
@@ -23,8 +23,8 @@ import {
   type SidecarHeader,
   sidecarBytes,
   TOPIC_BYTES,
-} from "../format/sidecar.js";
-import { SharedReads } from "./shared-reads.js";
+} from "../format/sidecar.ts";
+import { SharedReads } from "./shared-reads.ts";
 
 /** The maximum number of index rows fetched in one read. */
 const ROWS_PER_READ = 512;

@@ -3,21 +3,21 @@
  * segments open, within limits on descriptors and on index memory.
  */
 
-import type { Disk, DiskFile } from "../../../../common/disk.js";
-import type { Scheduler } from "../../../../common/scheduler.js";
-import { lowerBound } from "../../../../common/search.js";
-import { JangadaError } from "../../../base/errors.js";
-import { UNKNOWN_TOPIC } from "../../repairs.js";
-import type { Scratch } from "../format/block.js";
-import type { OpenPiece } from "../format/piece.js";
-import { TABLE_ROW_BYTES } from "../format/record-table.js";
-import { storeCorrupt, storeFileName } from "../format/segment-format.js";
-import type { GrowingIndex, SegmentIndex } from "../format/segment-index.js";
-import { ReadCache } from "./read-cache.js";
-import { SealedIndex } from "./sealed-index.js";
-import { SharedReads } from "./shared-reads.js";
-import type { SuspectSegments } from "./suspects.js";
-import { TopicBitmap } from "./topic-bitmap.js";
+import type { Disk, DiskFile } from "../../../../common/disk.ts";
+import type { Scheduler } from "../../../../common/scheduler.ts";
+import { lowerBound } from "../../../../common/search.ts";
+import { JangadaError } from "../../../base/errors.ts";
+import { UNKNOWN_TOPIC } from "../../repairs.ts";
+import type { Scratch } from "../format/block.ts";
+import type { OpenPiece } from "../format/piece.ts";
+import { TABLE_ROW_BYTES } from "../format/record-table.ts";
+import { storeCorrupt, storeFileName } from "../format/segment-format.ts";
+import type { GrowingIndex, SegmentIndex } from "../format/segment-index.ts";
+import { ReadCache } from "./read-cache.ts";
+import { SealedIndex } from "./sealed-index.ts";
+import { SharedReads } from "./shared-reads.ts";
+import type { SuspectSegments } from "./suspects.ts";
+import { TopicBitmap } from "./topic-bitmap.ts";
 
 export interface StorePorts {
   readonly disk: Disk;

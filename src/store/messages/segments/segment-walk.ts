@@ -3,7 +3,7 @@
  * of groups, each of which holds the messages of a range of consecutive positions (see block.ts). New groups
  * are indexed as they are written. Existing files are scanned to detect damage or to rebuild their index.
  */
-import { type DiskFile, readFully } from "../../../../common/disk.js";
+import { type DiskFile, readFully } from "../../../../common/disk.ts";
 import {
   BLOCK_HEADER_BYTES,
   decodeBlockEntry,
@@ -14,15 +14,15 @@ import {
   isWithinGroup,
   type Scratch,
   scratch,
-} from "../format/block.js";
-import { eachBlockInPiece, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } from "../format/piece.js";
+} from "../format/block.ts";
+import { eachBlockInPiece, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } from "../format/piece.ts";
 import {
   decodeSegmentHeader,
   type MessageSegmentHeader,
   SEGMENT_HEADER_BYTES,
   storeCorrupt,
-} from "../format/segment-format.js";
-import type { GrowingIndex } from "../format/segment-index.js";
+} from "../format/segment-format.ts";
+import type { GrowingIndex } from "../format/segment-index.ts";
 
 /** The number of bytes that are read and verified at a time, which takes a few milliseconds. */
 const READ_BYTES = 1024 * 1024;

@@ -2,7 +2,7 @@
  * Coalesces concurrent reads of one file. Requests that arrive during a read are served together in file
  * order, so a thousand readers of a few messages each cost one pass instead of thousands of calls.
  */
-import { type DiskFile, readFully } from "../../../../common/disk.js";
+import { type DiskFile, readFully } from "../../../../common/disk.ts";
 
 /**
  * Requests at most `GAP_BYTES_MAX` apart are merged into one read of up to `SPAN_BYTES_MAX`. Reading a gap of

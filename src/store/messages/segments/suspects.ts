@@ -2,8 +2,8 @@
  * Tracks the segments that are suspected of damage and wait to be examined, and the damaged ranges of
  * positions that readers must not skip.
  */
-import { asError, isDamage } from "../../../../common/errors.js";
-import { storeCorrupt } from "../format/segment-format.js";
+import { asError, isDamage } from "../../../../common/errors.ts";
+import { storeCorrupt } from "../format/segment-format.ts";
 
 /**
  * A pseudo segment number for the `.trims` file, which records what retention has removed. It lets damage to

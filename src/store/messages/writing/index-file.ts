@@ -1,10 +1,10 @@
 /** Writes the index of a finished segment under a temporary name. The caller renames it into place. */
-import { writeWhole } from "../../../../common/disk.js";
-import { unlessDamaged } from "../../../../common/errors.js";
-import { GrowingIndex } from "../format/segment-index.js";
-import { encodeSidecar, type SegmentMetadata } from "../format/sidecar.js";
-import type { StorePorts } from "../segments/segment-catalog.js";
-import { scanSegment } from "../segments/segment-walk.js";
+import { writeWhole } from "../../../../common/disk.ts";
+import { unlessDamaged } from "../../../../common/errors.ts";
+import { GrowingIndex } from "../format/segment-index.ts";
+import { encodeSidecar, type SegmentMetadata } from "../format/sidecar.ts";
+import type { StorePorts } from "../segments/segment-catalog.ts";
+import { scanSegment } from "../segments/segment-walk.ts";
 
 export interface IndexJob extends SegmentMetadata {
   readonly segmentPath: string;

@@ -5,10 +5,10 @@
  * messages are already durable in the Raft log. Finishing a segment and applying retention use the same queue
  * as the writes, so they never overlap one.
  */
-import { writeFully } from "../../../../common/disk.js";
-import { assertInvariant, type FatalError } from "../../../base/errors.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
-import type { StoreMark } from "../../message-store.js";
+import { writeFully } from "../../../../common/disk.ts";
+import { assertInvariant, type FatalError } from "../../../base/errors.ts";
+import type { StoredMessage } from "../../../state-machine/message.ts";
+import type { StoreMark } from "../../message-store.ts";
 import {
   BLOCK_HEADER_BYTES,
   decodeGroupHeader,
@@ -17,22 +17,22 @@ import {
   GROUP_HEADER_BYTES,
   type Scratch,
   scratch,
-} from "../format/block.js";
-import { TIME_PIECE } from "../format/piece.js";
-import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../format/segment-format.js";
-import { GrowingIndex } from "../format/segment-index.js";
-import { BODY_BYTES, ENCODED_BYTES_MAX } from "../memory/message-page.js";
-import type { RecentMessages } from "../memory/recent-messages.js";
-import type { TopicTable } from "../memory/topic-table.js";
+} from "../format/block.ts";
+import { TIME_PIECE } from "../format/piece.ts";
+import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../format/segment-format.ts";
+import { GrowingIndex } from "../format/segment-index.ts";
+import { BODY_BYTES, ENCODED_BYTES_MAX } from "../memory/message-page.ts";
+import type { RecentMessages } from "../memory/recent-messages.ts";
+import type { TopicTable } from "../memory/topic-table.ts";
 import {
   type ActiveSegment,
   type SegmentCatalog,
   SegmentHandle,
   sealedSegment,
   storeClosed,
-} from "../segments/segment-catalog.js";
-import { indexGroup } from "../segments/segment-walk.js";
-import { type IndexJob, writeIndex } from "./index-file.js";
+} from "../segments/segment-catalog.ts";
+import { indexGroup } from "../segments/segment-walk.ts";
+import { type IndexJob, writeIndex } from "./index-file.ts";
 
 const KIB = 1024;
 /**

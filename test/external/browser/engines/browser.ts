@@ -1,6 +1,6 @@
 /** Drives a browser of any engine through WebDriver. Tests find buttons and fields by their visible labels. */
-import { waitUntil } from "../../../../load/lib/support.js";
-import type { Session } from "./webdriver.js";
+import { waitUntil } from "../../../../load/lib/support.ts";
+import type { Session } from "./webdriver.ts";
 
 /** A function that runs in the page, and finds the control or link with the given label. */
 const FIND = `(name) => {

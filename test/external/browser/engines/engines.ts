@@ -1,17 +1,17 @@
 /** Starts Debian's Chromium, Firefox and WebKit without a visible window. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../../../load/lib/children.js";
-import { findProgram } from "../../../../load/lib/paths.js";
+import { Child } from "../../../../load/lib/children.ts";
+import { findProgram } from "../../../../load/lib/paths.ts";
 import {
   accepts,
   freePort,
   removeDirectory,
   temporaryDirectory,
   waitUntil,
-} from "../../../../load/lib/support.js";
-import { Browser } from "./browser.js";
-import { overHttp, overMarionette, type Session } from "./webdriver.js";
+} from "../../../../load/lib/support.ts";
+import { Browser } from "./browser.ts";
+import { overHttp, overMarionette, type Session } from "./webdriver.ts";
 
 /** The startup timeout, which allows for a first start on a busy machine. */
 const START_MS_MAX = 60_000;

@@ -9,7 +9,7 @@ import { closeSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { delay } from "../../../../load/lib/support.js";
+import { delay } from "../../../../load/lib/support.ts";
 
 export const ENTRYPOINT = ["node", "/app/dist/jangada.js"];
 /** The checkout of release 1.3 or earlier has no binary of Argon2. */

@@ -6,9 +6,9 @@ import { existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { findProgram } from "../../../../load/lib/paths.js";
-import { freePort, isReady, waitUntil } from "../../../../load/lib/support.js";
-import { Network } from "./network.js";
+import { findProgram } from "../../../../load/lib/paths.ts";
+import { freePort, isReady, waitUntil } from "../../../../load/lib/support.ts";
+import { Network } from "./network.ts";
 
 const PROGRAMS = ["etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm", "bwrap", "ip"];
 const CONTROLLERS = "statefulset,deployment,replicaset,job,garbagecollector,pvc-protection,serviceaccount";

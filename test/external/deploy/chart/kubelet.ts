@@ -5,11 +5,11 @@ import https from "node:https";
 import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { delay } from "../../../../load/lib/support.js";
-import type { ControlPlane } from "./control-plane.js";
-import type { IpFamily } from "./network.js";
-import type { ConfigMap, Pod, Service } from "./objects.js";
-import { RunningPod } from "./running-pod.js";
+import { delay } from "../../../../load/lib/support.ts";
+import type { ControlPlane } from "./control-plane.ts";
+import type { IpFamily } from "./network.ts";
+import type { ConfigMap, Pod, Service } from "./objects.ts";
+import { RunningPod } from "./running-pod.ts";
 
 const SYNC_MS = 700;
 const CLIENT_PORTS = [1883, 8080, 8443, 8883];

@@ -1,5 +1,5 @@
 /** The pods' network: a bridge with a network namespace for each pod. The pods have no route beyond it. */
-import { run } from "../../../../load/campaigns/compose/engine.js";
+import { run } from "../../../../load/campaigns/compose/engine.ts";
 
 export type IpFamily = 4 | 6;
 

@@ -3,10 +3,10 @@ import { exec } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { repositoryRoot } from "../../../../load/lib/paths.js";
-import { waitUntil } from "../../../../load/lib/support.js";
-import { stringify } from "../../../support/yaml.js";
-import { Kubelet } from "./kubelet.js";
+import { repositoryRoot } from "../../../../load/lib/paths.ts";
+import { waitUntil } from "../../../../load/lib/support.ts";
+import { stringify } from "../../../support/yaml.ts";
+import { Kubelet } from "./kubelet.ts";
 
 /** The timeout of a command. It exceeds that of `helm --wait`, so that Helm's more helpful error comes first. */
 const TIMEOUT_MS = 360_000;

@@ -6,18 +6,18 @@
 import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { Clients, TOPICS } from "../../../../load/campaigns/compose/clients.js";
-import { basic } from "../../../../load/lib/accounts.js";
-import { repositoryRoot } from "../../../../load/lib/paths.js";
-import { builtCheckout } from "../../../../load/lib/releases.js";
-import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
-import { commandsOf } from "../../../integration/docs/doc-commands.js";
-import { parse } from "../../../support/yaml.js";
-import { readText } from "../../../tidy/source.js";
-import { askForAll } from "../engine.js";
-import { ControlPlane } from "./control-plane.js";
-import type { IpFamily } from "./network.js";
-import { Release } from "./release.js";
+import { Clients, TOPICS } from "../../../../load/campaigns/compose/clients.ts";
+import { basic } from "../../../../load/lib/accounts.ts";
+import { repositoryRoot } from "../../../../load/lib/paths.ts";
+import { builtCheckout } from "../../../../load/lib/releases.ts";
+import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.ts";
+import { commandsOf } from "../../../integration/docs/doc-commands.ts";
+import { parse } from "../../../support/yaml.ts";
+import { readText } from "../../../tidy/source.ts";
+import { askForAll } from "../engine.ts";
+import { ControlPlane } from "./control-plane.ts";
+import type { IpFamily } from "./network.ts";
+import { Release } from "./release.ts";
 
 const PAGE = readText("docs/operations/kubernetes.md");
 const [FIRST_VALUES, TLS_VALUES, MONITOR_VALUES, CLAIM, BACKUP_VALUES] = [

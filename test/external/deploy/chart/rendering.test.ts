@@ -3,15 +3,15 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
-import { diskBounds } from "../../../../src/base/limits/limits.js";
-import { loadConfig } from "../../../../src/config/config.js";
-import { SETTINGS } from "../../../../src/config/settings.js";
-import { encodeIdentity, newIdentity } from "../../../../src/replica/directory/node-identity.js";
-import { parse, parseAll } from "../../../support/yaml.js";
-import { readText } from "../../../tidy/source.js";
-import type { Pod } from "./objects.js";
+import { repositoryRoot } from "../../../../load/lib/paths.ts";
+import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.ts";
+import { diskBounds } from "../../../../src/base/limits/limits.ts";
+import { loadConfig } from "../../../../src/config/config.ts";
+import { SETTINGS } from "../../../../src/config/settings.ts";
+import { encodeIdentity, newIdentity } from "../../../../src/replica/directory/node-identity.ts";
+import { parse, parseAll } from "../../../support/yaml.ts";
+import { readText } from "../../../tidy/source.ts";
+import type { Pod } from "./objects.ts";
 
 interface Rendered {
   readonly kind: string;

@@ -13,17 +13,17 @@ import {
 import http from "node:http";
 import https from "node:https";
 import { join } from "node:path";
-import { run } from "../../../../load/campaigns/compose/engine.js";
-import { delay } from "../../../../load/lib/support.js";
+import { run } from "../../../../load/campaigns/compose/engine.ts";
+import { delay } from "../../../../load/lib/support.ts";
 import {
   type ContainerOptions,
   ENTRYPOINT,
   type Mount,
   type RunningContainer,
   startContainer,
-} from "./container.js";
-import type { Kubelet } from "./kubelet.js";
-import type { Pod, Probe, Variable, Volume } from "./objects.js";
+} from "./container.ts";
+import type { Kubelet } from "./kubelet.ts";
+import type { Pod, Probe, Variable, Volume } from "./objects.ts";
 
 const RESTART_MS = 10_000;
 /** A pod's readiness is backdated by this much, so that the tests do not wait for `minReadySeconds`. */

@@ -1,9 +1,9 @@
 /** The stored features of access control. */
 import { SignJWT } from "jose";
 import { expect } from "vitest";
-import type { Account } from "../../../../load/lib/accounts.js";
-import { basic } from "../../../../load/lib/accounts.js";
-import type { Site, StoredFeature } from "./site.js";
+import type { Account } from "../../../../load/lib/accounts.ts";
+import { basic } from "../../../../load/lib/accounts.ts";
+import type { Site, StoredFeature } from "./site.ts";
 
 const KEY = Buffer.alloc(32, "the key of every issuer");
 

@@ -1,8 +1,8 @@
 /** The stored features that deliver later: delayed messages, schedules, consumers, webhooks and bridges. */
 import { expect } from "vitest";
-import type { PulledJob } from "../../../../load/lib/consumer-api.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { type Site, SLOWLY, type StoredFeature } from "./site.js";
+import type { PulledJob } from "../../../../load/lib/consumer-api.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { type Site, SLOWLY, type StoredFeature } from "./site.ts";
 
 async function pull(site: Site, consumer: string): Promise<PulledJob> {
   return (await site.json("POST", `/consumers/${consumer}/pull?max=1&wait=20`)).messages[0];

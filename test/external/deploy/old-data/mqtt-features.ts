@@ -1,6 +1,6 @@
 /** The stored features of MQTT. A client that is not disconnected stays connected until its node is killed. */
 import { expect } from "vitest";
-import { SLOWLY, type StoredFeature } from "./site.js";
+import { SLOWLY, type StoredFeature } from "./site.ts";
 
 export const MQTT_FEATURES: readonly StoredFeature[] = [
   {

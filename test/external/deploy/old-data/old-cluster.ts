@@ -3,22 +3,22 @@ import { cpSync, createWriteStream } from "node:fs";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { expect, onTestFinished } from "vitest";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { Administrator, loginHeader } from "../../../../load/lib/accounts.js";
-import { BuildTestbed } from "../../../../load/lib/build-testbed.js";
-import { Cluster } from "../../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../../load/lib/cluster-node.js";
-import { builtCheckout, programOf } from "../../../../load/lib/releases.js";
-import { waitUntil } from "../../../../load/lib/support.js";
-import { GROUP } from "../../../../src/replica/directory/data-directory.js";
-import { Machine } from "../../../../src/state-machine/machine.js";
-import { LmdbStateStore } from "../../../../src/store/state/lmdb-state-store.js";
-import { testDirectory } from "../../../support/cleanup.js";
-import { ACCESS_FEATURES } from "./access-features.js";
-import { JOB_FEATURES } from "./job-features.js";
-import { MQTT_FEATURES } from "./mqtt-features.js";
-import { type Check, Site } from "./site.js";
-import { TOPIC_FEATURES } from "./topic-features.js";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import { Administrator, loginHeader } from "../../../../load/lib/accounts.ts";
+import { BuildTestbed } from "../../../../load/lib/build-testbed.ts";
+import { Cluster } from "../../../../load/lib/cluster.ts";
+import type { ClusterNode } from "../../../../load/lib/cluster-node.ts";
+import { builtCheckout, programOf } from "../../../../load/lib/releases.ts";
+import { waitUntil } from "../../../../load/lib/support.ts";
+import { GROUP } from "../../../../src/replica/directory/data-directory.ts";
+import { Machine } from "../../../../src/state-machine/machine.ts";
+import { LmdbStateStore } from "../../../../src/store/state/lmdb-state-store.ts";
+import { testDirectory } from "../../../support/cleanup.ts";
+import { ACCESS_FEATURES } from "./access-features.ts";
+import { JOB_FEATURES } from "./job-features.ts";
+import { MQTT_FEATURES } from "./mqtt-features.ts";
+import { type Check, Site } from "./site.ts";
+import { TOPIC_FEATURES } from "./topic-features.ts";
 
 /** The cluster version of every release. Those before 1.0.0 have only a commit. */
 export const VERSIONS: ReadonlyMap<string, number> = new Map([

@@ -2,8 +2,8 @@
 import { connect } from "node:net";
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, onTestFinished } from "vitest";
-import type { Account } from "../../../../load/lib/accounts.js";
-import { JSON_BODY } from "../../../../load/lib/consumer-api.js";
+import type { Account } from "../../../../load/lib/accounts.ts";
+import { JSON_BODY } from "../../../../load/lib/consumer-api.ts";
 import {
   type Answer,
   askOnce,
@@ -12,8 +12,8 @@ import {
   type Request,
   readHistory,
   topicPath,
-} from "../../../../load/lib/http-client.js";
-import type { Address } from "../../../../load/lib/server.js";
+} from "../../../../load/lib/http-client.ts";
+import type { Address } from "../../../../load/lib/server.ts";
 
 export const SLOWLY = { timeout: 60_000, interval: 50 };
 

@@ -1,8 +1,8 @@
 /** The stored features of topics: messages, their retention, transactions, and time series. */
 import { expect } from "vitest";
-import { BATCH_BODY } from "../../../../load/lib/consumer-api.js";
-import { committing, patching, repeatable, writing } from "../../../../load/lib/retained-api.js";
-import { SLOWLY, type StoredFeature } from "./site.js";
+import { BATCH_BODY } from "../../../../load/lib/consumer-api.ts";
+import { committing, patching, repeatable, writing } from "../../../../load/lib/retained-api.ts";
+import { SLOWLY, type StoredFeature } from "./site.ts";
 
 const READINGS = Array.from({ length: 300 }, (_, at) => JSON.stringify({ at, text: "é".repeat(at) }));
 

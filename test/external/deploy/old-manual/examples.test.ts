@@ -8,15 +8,15 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 import type { JsonTestResults } from "vitest/node";
-import { Child } from "../../../../load/lib/children.js";
-import { runCommand } from "../../../../load/lib/commands.js";
-import { repositoryRoot } from "../../../../load/lib/paths.js";
-import { LAST_RELEASE, RELEASES } from "../../../../load/lib/releases.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { PATIENCE_MS } from "../../../support/until.js";
-import { readText } from "../../../tidy/source.js";
-import { emptyFolder, freshCheckout, textAt } from "../../install/support.js";
-import { type Edit, HARNESS_EDITS, UPGRADE_STEPS } from "./edits.js";
+import { Child } from "../../../../load/lib/children.ts";
+import { runCommand } from "../../../../load/lib/commands.ts";
+import { repositoryRoot } from "../../../../load/lib/paths.ts";
+import { LAST_RELEASE, RELEASES } from "../../../../load/lib/releases.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { PATIENCE_MS } from "../../../support/until.ts";
+import { readText } from "../../../tidy/source.ts";
+import { emptyFolder, freshCheckout, textAt } from "../../install/support.ts";
+import { type Edit, HARNESS_EDITS, UPGRADE_STEPS } from "./edits.ts";
 
 /** The manual, with the files that it tells its readers to use. */
 const MANUAL = [

@@ -1,9 +1,9 @@
 /** Makes a base image from Debian's packages, and runs a published image without a container engine. Both need root. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { findProgram } from "../../../../load/lib/paths.js";
-import { emptyFolder, sh } from "../../install/support.js";
-import { unpackNode } from "../debian-node.js";
+import { findProgram } from "../../../../load/lib/paths.ts";
+import { emptyFolder, sh } from "../../install/support.ts";
+import { unpackNode } from "../debian-node.ts";
 
 export const ARCHITECTURES = ["amd64", "arm64"];
 const EMULATOR = "qemu-aarch64-static";

@@ -1,9 +1,9 @@
 /** Runs an npm registry and an OCI registry on loopback. Both need credentials for publishing, as the real ones do. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../../../load/lib/children.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { sh } from "../../install/support.js";
+import { Child } from "../../../../load/lib/children.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { sh } from "../../install/support.ts";
 
 const VERDACCIO = "verdaccio@6.10.4";
 const START_MS_MAX = 120_000;

@@ -6,11 +6,11 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeF
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { Child } from "../../../../load/lib/children.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { commandsIn } from "../../../integration/docs/doc-commands.js";
-import { readText } from "../../../tidy/source.js";
-import { expectEmbeddable } from "../../install/embedded.js";
+import { Child } from "../../../../load/lib/children.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { commandsIn } from "../../../integration/docs/doc-commands.ts";
+import { readText } from "../../../tidy/source.ts";
+import { expectEmbeddable } from "../../install/embedded.ts";
 import {
   emptyFolder,
   expectWorking,
@@ -19,10 +19,10 @@ import {
   serve,
   sh,
   tool,
-} from "../../install/support.js";
-import { onHost } from "../systemd-machine.js";
-import { ARCHITECTURES, pushBaseImage, unpackImage } from "./images.js";
-import { PASSWORD, startNpmRegistry, startOciRegistry, USER, writeGitHubStandIn } from "./registries.js";
+} from "../../install/support.ts";
+import { onHost } from "../systemd-machine.ts";
+import { ARCHITECTURES, pushBaseImage, unpackImage } from "./images.ts";
+import { PASSWORD, startNpmRegistry, startOciRegistry, USER, writeGitHubStandIn } from "./registries.ts";
 
 const REPOSITORY = "Owner/jangada";
 /** A version that no release will have, so that the rehearsal also shows that every file follows `set-version`. */

@@ -1,9 +1,9 @@
 /** Probes for pull consumers, webhooks and bridges. */
 import { expect } from "vitest";
-import { receiver } from "../../../support/endpoints.js";
-import { eventually } from "../../../support/eventually.js";
-import { sideAt } from "../../bridge/support.js";
-import { payloadOf, type Visit, type Way } from "./visit.js";
+import { receiver } from "../../../support/endpoints.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { sideAt } from "../../bridge/support.ts";
+import { payloadOf, type Visit, type Way } from "./visit.ts";
 
 type Probe = Way["run"];
 /** Returns the settings that decide who may pull from a consumer. */

@@ -1,9 +1,9 @@
 /** Probes for HTTP requests. A probe takes its request from the name of its row, up to the first comma. */
 import { expect } from "vitest";
-import { eventually } from "../../../support/eventually.js";
-import { parsedResponse, RawConnection } from "../../../support/raw-http.js";
-import { ask, headersOf } from "../matrix-stage.js";
-import { HARMLESS, pairUnder, payloadOf, SECRET, type Visit, type Way } from "./visit.js";
+import { eventually } from "../../../support/eventually.ts";
+import { parsedResponse, RawConnection } from "../../../support/raw-http.ts";
+import { ask, headersOf } from "../matrix-stage.ts";
+import { HARMLESS, pairUnder, payloadOf, SECRET, type Visit, type Way } from "./visit.ts";
 
 type Probe = Way["run"];
 type Headers = Record<string, string>;

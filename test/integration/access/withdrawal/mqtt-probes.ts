@@ -2,12 +2,12 @@
 import type { IClientOptions, IClientPublishOptions, IClientSubscribeOptions } from "mqtt";
 import { generate } from "mqtt-packet";
 import { expect } from "vitest";
-import { eventually } from "../../../support/eventually.js";
-import { Device, type Transport } from "../matrix-stage.js";
-import { BOTH, delayedOf, repliesWith, scheduledRuns } from "./http-probes.js";
-import { presencesOf } from "./stream-probes.js";
-import { tokenOf } from "./trial.js";
-import { payloadOf, type Visit, type Way } from "./visit.js";
+import { eventually } from "../../../support/eventually.ts";
+import { Device, type Transport } from "../matrix-stage.ts";
+import { BOTH, delayedOf, repliesWith, scheduledRuns } from "./http-probes.ts";
+import { presencesOf } from "./stream-probes.ts";
+import { tokenOf } from "./trial.ts";
+import { payloadOf, type Visit, type Way } from "./visit.ts";
 
 type Probe = Way["run"];
 type Properties = Record<string, string>;

@@ -4,12 +4,12 @@ import { Jangada } from "jangada";
 import { streamTopics } from "jangada/fastify";
 import { type StreamOptions, sendStream, streamResponse } from "jangada/streams";
 import { expect } from "vitest";
-import { listening } from "../../../support/endpoints.js";
-import { eventually } from "../../../support/eventually.js";
-import { SSE, serve } from "../../embed/fastify-app.js";
-import { headersOf, urlOf } from "../matrix-stage.js";
-import { cookieOf, requestOf } from "./http-probes.js";
-import type { Visit, Way } from "./visit.js";
+import { listening } from "../../../support/endpoints.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { SSE, serve } from "../../embed/fastify-app.ts";
+import { headersOf, urlOf } from "../matrix-stage.ts";
+import { cookieOf, requestOf } from "./http-probes.ts";
+import type { Visit, Way } from "./visit.ts";
 
 type Probe = Way["run"];
 /** Sends the request for a stream. */

@@ -4,11 +4,11 @@
  * The name of a route's row starts with its request. There, TOPIC and {topic} stand for each of the two topics, FILTER
  * and PREFIX cover both, and {name} and {id} are "keeper", a consumer and an MQTT client that read both.
  */
-import * as consumer from "./consumer-probes.js";
-import * as http from "./http-probes.js";
-import * as mqtt from "./mqtt-probes.js";
-import * as stream from "./stream-probes.js";
-import { MARKS, payloadOf, type Visit, type Way } from "./visit.js";
+import * as consumer from "./consumer-probes.ts";
+import * as http from "./http-probes.ts";
+import * as mqtt from "./mqtt-probes.ts";
+import * as stream from "./stream-probes.ts";
+import { MARKS, payloadOf, type Visit, type Way } from "./visit.ts";
 
 /** The prefix of two topics that have a retained message, imported readings, an alarm, a dead letter and more. */
 export const KEPT = "kept/0";

@@ -8,7 +8,7 @@
 import { randomUUID } from "node:crypto";
 import { SignJWT } from "jose";
 import { expect } from "vitest";
-import { type Guest, MARKS, type Passage, type Place, passageOf, Visit, type Way } from "./visit.js";
+import { type Guest, MARKS, type Passage, type Place, passageOf, Visit, type Way } from "./visit.ts";
 
 const KEY = Buffer.from("the key with which the shop signs its tokens");
 

@@ -3,8 +3,8 @@
  * differ only in their last level: `vault`, which a deny rule covers, and its neighbour `porch`.
  */
 import { expect } from "vitest";
-import { eventually } from "../../../support/eventually.js";
-import { ask, headersOf, type Ports, type Stage, urlOf } from "../matrix-stage.js";
+import { eventually } from "../../../support/eventually.ts";
+import { ask, headersOf, type Ports, type Stage, urlOf } from "../matrix-stage.ts";
 
 /** The payloads of the two topics. They are numbers so that series and alarms can read them. */
 export const SECRET = 9876.5625;

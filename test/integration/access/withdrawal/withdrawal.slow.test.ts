@@ -1,15 +1,15 @@
 /** Tries a denied topic and a revoked token on every way in and out of the broker, at a member and at an edge. */
 import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { makeCertificate, tlsFlags } from "../../../../load/lib/tls.js";
-import { REQUIREMENTS } from "../../../../src/protocols/http/access/requirement.js";
-import { eventually } from "../../../support/eventually.js";
-import { startTestNode, type TestNode } from "../../../support/test-node.js";
-import { ask, Device, http2Fetch, Stage } from "../matrix-stage.js";
-import { ROUTES } from "../matrix-table.js";
-import { KEPT, ROUTES_WITHOUT_TOPICS, WAYS } from "./table.js";
-import { DENY_USER, ISSUER, tokenOf, tryWay, WIDE_GRANTS, WITHDRAWALS, withdraw } from "./trial.js";
-import { MARKS, type Place, pairUnder, passageOf, payloadOf } from "./visit.js";
+import { makeCertificate, tlsFlags } from "../../../../load/lib/tls.ts";
+import { REQUIREMENTS } from "../../../../src/protocols/http/access/requirement.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { startTestNode, type TestNode } from "../../../support/test-node.ts";
+import { ask, Device, http2Fetch, Stage } from "../matrix-stage.ts";
+import { ROUTES } from "../matrix-table.ts";
+import { KEPT, ROUTES_WITHOUT_TOPICS, WAYS } from "./table.ts";
+import { DENY_USER, ISSUER, tokenOf, tryWay, WIDE_GRANTS, WITHDRAWALS, withdraw } from "./trial.ts";
+import { MARKS, type Place, pairUnder, passageOf, payloadOf } from "./visit.ts";
 
 let caFile: string;
 let stage: Stage;

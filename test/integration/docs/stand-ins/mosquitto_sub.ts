@@ -1,4 +1,4 @@
 /** The entry point of the replacement for mosquitto_sub, which mosquitto.ts implements. */
-import { subscribe } from "./mosquitto.js";
+import { subscribe } from "./mosquitto.ts";
 
 await subscribe();

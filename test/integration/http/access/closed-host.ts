@@ -1,15 +1,15 @@
 /** Starts an HTTP server that checks credentials and permissions. It has a manual clock and three users: root (an admin), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
-import type { AccessChange } from "../../../../src/base/access/model.js";
-import { createLogger } from "../../../../src/base/runtime/logger.js";
-import type { HttpServerOptions } from "../../../../src/protocols/http/server/server.js";
-import { createAuthenticator } from "../../../../src/services/security/authenticator.js";
-import { Gate } from "../../../../src/services/security/gate.js";
-import { generatePassword } from "../../../../src/services/security/passwords.js";
-import { basicAuth, sendJson } from "../../../support/http-calls.js";
-import { HttpTestBroker, startHttpHost } from "../../../support/http-host.js";
-import { ManualClock } from "../../../support/manual-clock.js";
+import type { AccessChange } from "../../../../src/base/access/model.ts";
+import { createLogger } from "../../../../src/base/runtime/logger.ts";
+import type { HttpServerOptions } from "../../../../src/protocols/http/server/server.ts";
+import { createAuthenticator } from "../../../../src/services/security/authenticator.ts";
+import { Gate } from "../../../../src/services/security/gate.ts";
+import { generatePassword } from "../../../../src/services/security/passwords.ts";
+import { basicAuth, sendJson } from "../../../support/http-calls.ts";
+import { HttpTestBroker, startHttpHost } from "../../../support/http-host.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
 
 export type Headers = Record<string, string>;
 
@@ -39,7 +39,7 @@ export const user = (name: string): AccessChange => ({
   groups: [],
   blocked: false,
 });
-export { grant, limit, revoke } from "../../../unit/access/changes.js";
+export { grant, limit, revoke } from "../../../unit/access/changes.ts";
 
 /** Sends a request. `line` is a method and a path. The result's `outcome` is the error code, or else the status. */
 export async function ask(url: string, line: string, headers: Headers = {}, sent?: unknown) {

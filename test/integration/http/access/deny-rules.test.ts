@@ -1,7 +1,7 @@
 /** Tests the HTTP API of deny rules: their routes, the access document, explanations and error messages. */
 import { expect, it } from "vitest";
-import type { AccessChange, Permission } from "../../../../src/base/access/model.js";
-import { as, closedHost, grant } from "./closed-host.js";
+import type { AccessChange, Permission } from "../../../../src/base/access/model.ts";
+import { as, closedHost, grant } from "./closed-host.ts";
 
 const LOCKS = { to: "ann", right: "read", filter: "house/locks/#" } as const;
 const deny = (to: string, right: Permission, filter: string): AccessChange => ({

@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { Agent, request } from "node:http";
 import Fastify from "fastify";
 import { expect, it } from "vitest";
-import type { HttpContext } from "../../../../src/protocols/http/context.js";
-import { guardRoutes } from "../../../../src/protocols/http/routes/guarded-routes.js";
-import { RawConnection } from "../../../support/raw-http.js";
-import { as, closedHost, grant, type Headers, openHost, PASSWORD, user } from "./closed-host.js";
+import type { HttpContext } from "../../../../src/protocols/http/context.ts";
+import { guardRoutes } from "../../../../src/protocols/http/routes/guarded-routes.ts";
+import { RawConnection } from "../../../support/raw-http.ts";
+import { as, closedHost, grant, type Headers, openHost, PASSWORD, user } from "./closed-host.ts";
 
 const ANN = { user: "ann", password: PASSWORD };
 const cookieIn = ({ headers }: Pick<Response, "headers">): string =>

@@ -1,6 +1,6 @@
 /** Tests the routes under /access, and the audit log. */
 import { expect, it } from "vitest";
-import { as, bearer, closedHost, grant, HASH, ISSUER, limit, openHost, PASSWORD } from "./closed-host.js";
+import { as, bearer, closedHost, grant, HASH, ISSUER, limit, openHost, PASSWORD } from "./closed-host.ts";
 
 it("the first user turns on authentication, and users can be listed, changed and removed", async () => {
   const host = await openHost();

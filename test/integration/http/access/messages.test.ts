@@ -1,8 +1,8 @@
 /** Tests publishes, streams and reads under grants and limits, also while those change. */
 import { expect, it } from "vitest";
-import { RawConnection } from "../../../support/raw-http.js";
-import { StreamClient } from "../../../support/stream-client.js";
-import { as, bearer, closedHost, grant, ISSUER, limit, openHost, revoke, user } from "./closed-host.js";
+import { RawConnection } from "../../../support/raw-http.ts";
+import { StreamClient } from "../../../support/stream-client.ts";
+import { as, bearer, closedHost, grant, ISSUER, limit, openHost, revoke, user } from "./closed-host.ts";
 
 const ANN = as("ann");
 const PUBLISH = "POST /topics/a/messages";

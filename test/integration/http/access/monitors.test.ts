@@ -1,9 +1,9 @@
 /** Tests that monitoring routes show a subscription only to a user who may read every topic that its filter matches. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { StreamClient } from "../../../support/stream-client.js";
-import { startTestNode, type TestNode } from "../../../support/test-node.js";
-import { as, ask, PASSWORD } from "./closed-host.js";
+import { StreamClient } from "../../../support/stream-client.ts";
+import { startTestNode, type TestNode } from "../../../support/test-node.ts";
+import { as, ask, PASSWORD } from "./closed-host.ts";
 
 const FILTERS = ["#", "$share/crew/open/jobs", "$share/crew/secret/jobs", "open/+", "secret/plans"];
 const READS = { watcher: ["$SYS/#"], partial: ["$SYS/#", "open/#"] };

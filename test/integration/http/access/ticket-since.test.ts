@@ -1,16 +1,16 @@
 /** Tests that a ticket with `since` hides the older messages, whatever its holder adds to the URL. */
 import { expect, it, onTestFinished } from "vitest";
-import { Jangada } from "../../../../clients/js/src/index.js";
-import { OPEN_IDENTITY } from "../../../../src/base/access/model.js";
-import { AccessRules } from "../../../../src/base/access/rules.js";
-import { verified } from "../../../../src/services/security/cookies.js";
-import { TICKET_PREFIX, Tickets } from "../../../../src/services/security/tickets.js";
-import { autoClose } from "../../../support/cleanup.js";
-import { StreamClient } from "../../../support/stream-client.js";
-import { until } from "../../../support/until.js";
-import { Site } from "../../consumers/stage.js";
-import { edgeOf, secretFile } from "../../edges/stage.js";
-import { PASSWORD } from "./closed-host.js";
+import { Jangada } from "../../../../clients/js/src/index.ts";
+import { OPEN_IDENTITY } from "../../../../src/base/access/model.ts";
+import { AccessRules } from "../../../../src/base/access/rules.ts";
+import { verified } from "../../../../src/services/security/cookies.ts";
+import { TICKET_PREFIX, Tickets } from "../../../../src/services/security/tickets.ts";
+import { autoClose } from "../../../support/cleanup.ts";
+import { StreamClient } from "../../../support/stream-client.ts";
+import { until } from "../../../support/until.ts";
+import { Site } from "../../consumers/stage.ts";
+import { edgeOf, secretFile } from "../../edges/stage.ts";
+import { PASSWORD } from "./closed-host.ts";
 
 /** A room with messages from before and after `since`. */
 async function room() {

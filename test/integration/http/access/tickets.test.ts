@@ -1,9 +1,9 @@
 /** Tests POST /tickets, which issues a URL that opens one stream without a login, and what that URL gives access to. */
 import { describe, expect, it } from "vitest";
-import type { AccessChange } from "../../../../src/base/access/model.js";
-import { autoClose } from "../../../support/cleanup.js";
-import { RawConnection } from "../../../support/raw-http.js";
-import { StreamClient } from "../../../support/stream-client.js";
+import type { AccessChange } from "../../../../src/base/access/model.ts";
+import { autoClose } from "../../../support/cleanup.ts";
+import { RawConnection } from "../../../support/raw-http.ts";
+import { StreamClient } from "../../../support/stream-client.ts";
 import {
   as,
   bearer,
@@ -15,7 +15,7 @@ import {
   openHost,
   revoke,
   user,
-} from "./closed-host.js";
+} from "./closed-host.ts";
 
 type Host = Awaited<ReturnType<typeof openHost>>;
 

@@ -1,6 +1,6 @@
 /** An MQTT 5 client that changes its subscriptions very often, and records the messages that arrive meanwhile. */
-import { packet, RawClient, text } from "./raw-client.js";
-import { type ConnectOptions, connectPacket } from "./v5.js";
+import { packet, RawClient, text } from "./raw-client.ts";
+import { type ConnectOptions, connectPacket } from "./v5.ts";
 
 const PINGREQ = Buffer.from([0xc0, 0]);
 

@@ -3,8 +3,8 @@
  * spaces between them, and text in quotes stands for its UTF-8 bytes.
  */
 import { connect, type Socket } from "node:net";
-import { packet, text } from "../../../../load/lib/mqtt-packets.js";
-import { PATIENCE_MS } from "../../../support/until.js";
+import { packet, text } from "../../../../load/lib/mqtt-packets.ts";
+import { PATIENCE_MS } from "../../../support/until.ts";
 
 export { packet, text };
 

@@ -1,20 +1,20 @@
 /** Starts the MQTT server on a free port, with a fake broker that the test controls. */
 
-import { systemClock } from "../../../../src/base/runtime/clock.js";
-import { silentLogger } from "../../../../src/base/runtime/logger.js";
-import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.js";
+import { systemClock } from "../../../../src/base/runtime/clock.ts";
+import { silentLogger } from "../../../../src/base/runtime/logger.ts";
+import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.ts";
 import {
   createMqttServer,
   type MqttServer,
   type MqttServerOptions,
-} from "../../../../src/protocols/mqtt/server.js";
-import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
-import { PresenceService } from "../../../../src/services/presences.js";
-import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
-import { buffersOf } from "../../../support/buffers.js";
-import { FakeBroker } from "../../../support/fake-broker.js";
-import { plainGate } from "../../../support/gate.js";
-import { seededRandom } from "../../../support/seeded-random.js";
+} from "../../../../src/protocols/mqtt/server.ts";
+import { SocketBudget } from "../../../../src/protocols/socket-budget.ts";
+import { PresenceService } from "../../../../src/services/presences.ts";
+import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.ts";
+import { buffersOf } from "../../../support/buffers.ts";
+import { FakeBroker } from "../../../support/fake-broker.ts";
+import { plainGate } from "../../../support/gate.ts";
+import { seededRandom } from "../../../support/seeded-random.ts";
 
 /** Protocol metrics that a test can read by name. */
 export class CountingMetrics implements ProtocolMetrics {

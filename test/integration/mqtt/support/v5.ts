@@ -1,5 +1,5 @@
 /** Builders for MQTT 5.0 packets, and helpers that connect, subscribe and publish with them. */
-import { bytes, measured, packet, RawClient, text } from "./raw-client.js";
+import { bytes, measured, packet, RawClient, text } from "./raw-client.ts";
 
 /** Encodes properties with their length prefix (2.2.2). */
 export function properties(script: string): Buffer {

@@ -5,16 +5,16 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as x509 from "@peculiar/x509";
 import { expect, test } from "vitest";
-import { readCrlFile } from "../../../../src/cli/certs/crl.js";
+import { readCrlFile } from "../../../../src/cli/certs/crl.ts";
 import {
   canonicalName,
   parseSerial,
   readCertificateId,
-} from "../../../../src/services/security/certificate-ids.js";
-import { ClientChains } from "../../../../src/services/security/client-chains.js";
-import { testDirectory } from "../../../support/cleanup.js";
-import { certify, root } from "../certificates.js";
-import { OpensslCa } from "./openssl-ca.js";
+} from "../../../../src/services/security/certificate-ids.ts";
+import { ClientChains } from "../../../../src/services/security/client-chains.ts";
+import { testDirectory } from "../../../support/cleanup.ts";
+import { certify, root } from "../certificates.ts";
+import { OpensslCa } from "./openssl-ca.ts";
 
 function read(content: string | Buffer) {
   const file = join(testDirectory("crl"), "crl");

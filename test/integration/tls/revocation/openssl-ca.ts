@@ -2,8 +2,8 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { testDirectory } from "../../../support/cleanup.js";
-import type { Pair } from "../certificates.js";
+import { testDirectory } from "../../../support/cleanup.ts";
+import type { Pair } from "../certificates.ts";
 
 const CONFIG = `
 [ca]

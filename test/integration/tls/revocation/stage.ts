@@ -4,14 +4,14 @@ import type { RequestOptions } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { IClientOptions, MqttClient } from "mqtt";
-import { testDirectory } from "../../../support/cleanup.js";
-import { eventually } from "../../../support/eventually.js";
-import type { TestNode } from "../../../support/test-node.js";
-import { adminOf } from "../../access/revocation-stage.js";
-import { jangada } from "../../cli/in-process.js";
-import { type Settings, started } from "../../edges/stage.js";
-import { middle, type Pair, server } from "../certificates.js";
-import { ask, mqttAt } from "../support.js";
+import { testDirectory } from "../../../support/cleanup.ts";
+import { eventually } from "../../../support/eventually.ts";
+import type { TestNode } from "../../../support/test-node.ts";
+import { adminOf } from "../../access/revocation-stage.ts";
+import { jangada } from "../../cli/in-process.ts";
+import { type Settings, started } from "../../edges/stage.ts";
+import { middle, type Pair, server } from "../certificates.ts";
+import { ask, mqttAt } from "../support.ts";
 
 export const REVOKED = /^401 .*revoked/;
 

@@ -1,9 +1,9 @@
 /** Tests what happens when the state machine pauses in the middle of a batch of committed entries. */
 import { expect, test, vi } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../../cluster/base/types.js";
-import { pb } from "../../../../cluster/engine/patches/engine.js";
+import { EMPTY_CONF_STATE } from "../../../../cluster/base/types.ts";
+import { pb } from "../../../../cluster/engine/patches/engine.ts";
 
-import { entriesOf, Member } from "./member.js";
+import { entriesOf, Member } from "./member.ts";
 
 test("a batch of committed entries is read from the log only once, even if the state machine pauses within it", async () => {
   let isHeld = false;

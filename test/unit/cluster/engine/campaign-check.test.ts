@@ -1,8 +1,8 @@
 /** Tests how a member looks for pending membership changes in its log, before and after an election. */
 import { expect, test, vi } from "vitest";
-import { pb } from "../../../../cluster/engine/patches/engine.js";
+import { pb } from "../../../../cluster/engine/patches/engine.ts";
 
-import { entriesOf, Member, MIB, removalOf } from "./member.js";
+import { entriesOf, Member, MIB, removalOf } from "./member.ts";
 
 function timeOut({ core }: Member): string {
   for (let tick = 0; tick < 30; tick += 1) core.tick();

@@ -1,6 +1,6 @@
 /** Checks that only one folder uses the consensus engine's internals, so that an engine update needs checking only there. */
 import { expect, test } from "vitest";
-import { readSources } from "../../../tidy/source.js";
+import { readSources } from "../../../tidy/source.ts";
 
 const sources = readSources("cluster/engine");
 const inPatches = ({ path }: { path: string }) => path.includes("/patches/");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { MSG_HEARTBEAT, MSG_VOTE } from "../../../../cluster/base/types.js";
-import { entriesOf, Member } from "./member.js";
+import { MSG_HEARTBEAT, MSG_VOTE } from "../../../../cluster/base/types.ts";
+import { entriesOf, Member } from "./member.ts";
 
 const OF_TERM_2 = entriesOf(3, 1).map((entry) => ({ ...entry, term: 2 }));
 

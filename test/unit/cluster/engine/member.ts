@@ -7,10 +7,10 @@ import {
   MSG_APPEND_RESPONSE,
   type PeerMessage,
   type RaftEntry,
-} from "../../../../cluster/base/types.js";
-import { fromEngineEntry, pb, toEngineChange } from "../../../../cluster/engine/patches/engine.js";
-import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/engine/raft-core.js";
-import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
+} from "../../../../cluster/base/types.ts";
+import { fromEngineEntry, pb, toEngineChange } from "../../../../cluster/engine/patches/engine.ts";
+import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/engine/raft-core.ts";
+import { emptyLogImage, MemoryLog } from "../../../support/memory-log.ts";
 
 export const MIB = 1024 * 1024;
 /** The smallest possible entry. Older releases limit an append only by size (1 MiB), so one append can hold FULL_APPEND of these. */

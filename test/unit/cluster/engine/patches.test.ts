@@ -6,11 +6,11 @@ import {
   EMPTY_HARD_STATE,
   MSG_APPEND_RESPONSE,
   type RaftEntry,
-} from "../../../../cluster/base/types.js";
-import { createEngine, LogStorage, StateLeader } from "../../../../cluster/engine/patches/engine.js";
-import { eventually } from "../../../support/eventually.js";
+} from "../../../../cluster/base/types.ts";
+import { createEngine, LogStorage, StateLeader } from "../../../../cluster/engine/patches/engine.ts";
+import { eventually } from "../../../support/eventually.ts";
 
-import { entriesOf, FULL_APPEND, Member, MIB, removalOf, SMALL } from "./member.js";
+import { entriesOf, FULL_APPEND, Member, MIB, removalOf, SMALL } from "./member.ts";
 
 test("the installed engine is the version that the patches were written for", () => {
   const manifest = (path: string) =>

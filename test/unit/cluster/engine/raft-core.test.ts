@@ -1,8 +1,8 @@
 /** Tests how RaftCore handles proposals and other inputs, with the real engine. */
 import { beforeEach, expect, test, vi } from "vitest";
-import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../../cluster/base/types.js";
-import { RaftCore } from "../../../../cluster/engine/raft-core.js";
-import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
+import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../../cluster/base/types.ts";
+import { RaftCore } from "../../../../cluster/engine/raft-core.ts";
+import { emptyLogImage, MemoryLog } from "../../../support/memory-log.ts";
 
 const HEARTBEAT: PeerMessage = {
   ...{ kind: 8, to: "1", from: "3", term: 2, logTerm: 0, index: 0, entries: [], commit: 1 },

@@ -1,9 +1,9 @@
 /** Tests the send window, which limits the data that a follower has not acknowledged, and recovery from lost messages. */
 import { expect, test } from "vitest";
-import { EMPTY_CONF_STATE, MSG_APPEND_RESPONSE, type PeerMessage } from "../../../../cluster/base/types.js";
-import { pb } from "../../../../cluster/engine/patches/engine.js";
+import { EMPTY_CONF_STATE, MSG_APPEND_RESPONSE, type PeerMessage } from "../../../../cluster/base/types.ts";
+import { pb } from "../../../../cluster/engine/patches/engine.ts";
 
-import { entriesOf, Member } from "./member.js";
+import { entriesOf, Member } from "./member.ts";
 
 const KIB = 1024;
 

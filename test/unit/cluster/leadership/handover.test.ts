@@ -1,10 +1,10 @@
 /** Tests when a leader with a fault transfers leadership, and to which member. */
 import { expect, it, test, vi } from "vitest";
-import { chooseHandover, type Fitness } from "../../../../cluster/leader-policy.js";
-import type { VoterFitnessOptions } from "../../../../src/services/voter-fitness.js";
-import { disk, type Faults, idsOf, viewsOf } from "../../overview/member-views.js";
-import { type Faults as MemberFaults, ModelCluster } from "./model.js";
-import { leadershipOf, policyOfThisBuild } from "./this-build.js";
+import { chooseHandover, type Fitness } from "../../../../cluster/leader-policy.ts";
+import type { VoterFitnessOptions } from "../../../../src/services/voter-fitness.ts";
+import { disk, type Faults, idsOf, viewsOf } from "../../overview/member-views.ts";
+import { type Faults as MemberFaults, ModelCluster } from "./model.ts";
+import { leadershipOf, policyOfThisBuild } from "./this-build.ts";
 
 const clusterOf = (faults: MemberFaults[], overrides: Partial<VoterFitnessOptions> = {}): ModelCluster =>
   new ModelCluster(faults, (id, cluster) => policyOfThisBuild(id, cluster, id === "1" ? overrides : {}));

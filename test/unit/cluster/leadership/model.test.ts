@@ -1,10 +1,10 @@
 /** Checks the rules of docs/internals/replication.md, "Who should lead", on clusters with seeded faults. */
 import { expect, test } from "vitest";
-import { sample } from "../../../support/effort.js";
-import { seededRandom } from "../../../support/seeded-random.js";
-import { type Faults, ModelCluster, type Move, type PolicyFactory } from "./model.js";
-import { policyOfRelease130 } from "./release-1.3.0.js";
-import { policyOfThisBuild } from "./this-build.js";
+import { sample } from "../../../support/effort.ts";
+import { seededRandom } from "../../../support/seeded-random.ts";
+import { type Faults, ModelCluster, type Move, type PolicyFactory } from "./model.ts";
+import { policyOfRelease130 } from "./release-1.3.0.ts";
+import { policyOfThisBuild } from "./this-build.ts";
 
 const SEEDS = Array.from({ length: sample(150, 3_000) }, (_, seed) => seed + 1);
 

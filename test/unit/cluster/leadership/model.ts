@@ -1,9 +1,9 @@
 /** A model of a cluster whose members have faults and hand over leadership. A transfer to a running voter takes no time. */
-import type { SharedRetentionSettings } from "../../../../src/replica/cluster-control.js";
-import type { ViewsByMember } from "../../../../src/services/overview/members/member-views.js";
-import { ManualClock } from "../../../support/manual-clock.js";
-import { turnOfLoop } from "../../../support/memory-group.js";
-import { disk, idsOf, viewsOf } from "../../overview/member-views.js";
+import type { SharedRetentionSettings } from "../../../../src/replica/cluster-control.ts";
+import type { ViewsByMember } from "../../../../src/services/overview/members/member-views.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
+import { turnOfLoop } from "../../../support/memory-group.ts";
+import { disk, idsOf, viewsOf } from "../../overview/member-views.ts";
 
 export interface Faults {
   isDown?: boolean;

@@ -1,5 +1,5 @@
 /** Imitates the four independent rules by which a leader of release 1.3.0 hands over. */
-import type { PolicyFactory } from "./model.js";
+import type { PolicyFactory } from "./model.ts";
 
 export const policyOfRelease130: PolicyFactory = (id, cluster) => {
   const others = cluster.ids.filter((other) => other !== id && !cluster.faultsOf(other).isDown);

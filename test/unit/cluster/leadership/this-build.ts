@@ -1,7 +1,7 @@
 /** Runs this build's code for handing over leadership on a member of the model. */
-import { Leadership } from "../../../../cluster/leadership.js";
-import { createVoterFitness, type VoterFitnessOptions } from "../../../../src/services/voter-fitness.js";
-import type { ModelCluster, Policy } from "./model.js";
+import { Leadership } from "../../../../cluster/leadership.ts";
+import { createVoterFitness, type VoterFitnessOptions } from "../../../../src/services/voter-fitness.ts";
+import type { ModelCluster, Policy } from "./model.ts";
 
 /** `overrides` replaces the model's answers to the leader's questions. */
 export function leadershipOf(

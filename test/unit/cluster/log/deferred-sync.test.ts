@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
-import type { SyncTiming } from "../../../../cluster/log/log-store.js";
-import { LogSyncer } from "../../../../cluster/log/log-syncer.js";
-import type { Durability } from "../../../../cluster/log/segment-file.js";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import type { DiskFile } from "../../../../common/disk.js";
-import { SimulatedDisk } from "../../../support/simulated-disk.js";
-import { entry } from "../../contracts/log-store.contract.js";
+import type { SyncTiming } from "../../../../cluster/log/log-store.ts";
+import { LogSyncer } from "../../../../cluster/log/log-syncer.ts";
+import type { Durability } from "../../../../cluster/log/segment-file.ts";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import type { DiskFile } from "../../../../common/disk.ts";
+import { SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { entry } from "../../contracts/log-store.contract.ts";
 
 const CORRUPT = { code: "log_corrupt" };
 

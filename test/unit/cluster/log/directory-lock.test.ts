@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { lockDirectory } from "../../../../cluster/log/directory-lock.js";
+import { lockDirectory } from "../../../../cluster/log/directory-lock.ts";
 
 /** The compiled module for the child processes. `npm test` builds it first. */
 const BUILT = fileURLToPath(new URL("../../../../dist/cluster/log/directory-lock.js", import.meta.url));

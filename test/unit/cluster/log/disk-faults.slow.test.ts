@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, it, vi } from "vitest";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { sample } from "../../../support/effort.js";
-import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
-import { marker } from "../../contracts/log-store.contract.js";
-import { comparable, contentsOf, NOTHING, type Outcome, runScript, script } from "./log-scenario.js";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { sample } from "../../../support/effort.ts";
+import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { marker } from "../../contracts/log-store.contract.ts";
+import { comparable, contentsOf, NOTHING, type Outcome, runScript, script } from "./log-scenario.ts";
 
 const SEGMENT_BYTES = 4096;
 

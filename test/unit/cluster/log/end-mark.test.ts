@@ -1,10 +1,10 @@
 /** Tests end.mark, the file that records where the log ends. It lets startup tell a damaged last frame from a torn write. */
 import { describe, expect, it } from "vitest";
-import { decodeEndMark, END_MARK_NAME, encodeEndMark } from "../../../../cluster/log/end-mark.js";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { SimulatedDisk } from "../../../support/simulated-disk.js";
-import { entry } from "../../contracts/log-store.contract.js";
+import { decodeEndMark, END_MARK_NAME, encodeEndMark } from "../../../../cluster/log/end-mark.ts";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { entry } from "../../contracts/log-store.contract.ts";
 
 const DIR = "/log";
 const MARK = `${DIR}/${END_MARK_NAME}`;

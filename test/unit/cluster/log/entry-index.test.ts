@@ -1,9 +1,9 @@
 /** Compares the entry index and the cache of recent entries with plain arrays. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { EntryIndex } from "../../../../cluster/log/entry-index.js";
-import { RecentEntries } from "../../../../cluster/log/recent-entries.js";
-import { entry } from "../../contracts/log-store.contract.js";
+import { EntryIndex } from "../../../../cluster/log/entry-index.ts";
+import { RecentEntries } from "../../../../cluster/log/recent-entries.ts";
+import { entry } from "../../contracts/log-store.contract.ts";
 
 type Step = { readonly do: "push" | "cut" | "drop"; readonly part: number };
 

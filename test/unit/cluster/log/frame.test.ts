@@ -1,21 +1,21 @@
 /** Tests that log frames round-trip, and that modified frames and frames of another segment are rejected. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { RaftEntry } from "../../../../cluster/base/types.js";
+import type { RaftEntry } from "../../../../cluster/base/types.ts";
 import {
   FRAME_HEADER_BYTES,
   FrameEncoder,
   isBodyIntact,
   readFrameHeader,
-} from "../../../../cluster/log/frame.js";
+} from "../../../../cluster/log/frame.ts";
 import {
   type LogRecord,
   measureRecord,
   type RecordView,
   readRecord,
-} from "../../../../cluster/log/record.js";
-import { decodeHeader, encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.js";
-import { marker, plain } from "../../contracts/log-store.contract.js";
+} from "../../../../cluster/log/record.ts";
+import { decodeHeader, encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.ts";
+import { marker, plain } from "../../contracts/log-store.contract.ts";
 
 const encoder = new FrameEncoder();
 

@@ -3,11 +3,11 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { segmentName } from "../../../../cluster/log/segment-file.js";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import type { Disk } from "../../../../common/disk.js";
-import { nodeDisk } from "../../../../common/node-disk.js";
-import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.js";
+import { segmentName } from "../../../../cluster/log/segment-file.ts";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import type { Disk } from "../../../../common/disk.ts";
+import { nodeDisk } from "../../../../common/node-disk.ts";
+import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.ts";
 
 /** Returns a log with 41 entries in several segments. Each frame overwrites the last entry of the previous one. */
 async function filled(beforeRead = async (): Promise<unknown> => undefined) {

@@ -8,9 +8,9 @@ import {
   type HardState,
   type RaftEntry,
   type SnapshotMeta,
-} from "../../../../cluster/base/types.js";
-import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.js";
-import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.js";
+} from "../../../../cluster/base/types.ts";
+import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.ts";
+import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.ts";
 
 /** The expected contents of a log. */
 export interface Contents {

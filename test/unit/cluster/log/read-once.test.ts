@@ -3,10 +3,10 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { EntryKind } from "../../../../cluster/base/types.js";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import type { Disk } from "../../../../common/disk.js";
-import { nodeDisk } from "../../../../common/node-disk.js";
+import { EntryKind } from "../../../../cluster/base/types.ts";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import type { Disk } from "../../../../common/disk.ts";
+import { nodeDisk } from "../../../../common/node-disk.ts";
 
 const RECORD_BYTES = 16_000_000;
 const BATCH_BYTES = 700_000;

@@ -3,13 +3,13 @@
  * the file name and offset, and no file is changed.
  */
 import { describe, expect, it } from "vitest";
-import { EMPTY_HARD_STATE } from "../../../../cluster/base/types.js";
-import { END_MARK_NAME } from "../../../../cluster/log/end-mark.js";
-import { encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.js";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { SimulatedDisk } from "../../../support/simulated-disk.js";
-import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.js";
+import { EMPTY_HARD_STATE } from "../../../../cluster/base/types.ts";
+import { END_MARK_NAME } from "../../../../cluster/log/end-mark.ts";
+import { encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.ts";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.ts";
 
 const DIR = "/log";
 const SEGMENT_BYTES = 4096;

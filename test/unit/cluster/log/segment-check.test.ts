@@ -1,8 +1,8 @@
 /** Tests the background integrity check on a log segment that is too large for one read. */
 import { expect, onTestFinished, test } from "vitest";
-import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { SimulatedDisk } from "../../../support/simulated-disk.js";
-import { entry } from "../../contracts/log-store.contract.js";
+import { SegmentLog } from "../../../../cluster/log/segment-log.ts";
+import { SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { entry } from "../../contracts/log-store.contract.ts";
 
 test.each([
   [5_000, 60],

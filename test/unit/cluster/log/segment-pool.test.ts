@@ -1,8 +1,8 @@
 /** Tests the pool of preallocated spare segment files. */
 import { expect, it } from "vitest";
-import { SegmentPool } from "../../../../cluster/log/segment-pool.js";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { SimulatedDisk } from "../../../support/simulated-disk.js";
+import { SegmentPool } from "../../../../cluster/log/segment-pool.ts";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { SimulatedDisk } from "../../../support/simulated-disk.ts";
 
 /** Yields to the event loop, so that the preallocation of a spare finishes or fails. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -1,12 +1,12 @@
 /** Injects faults into each disk call while snapshots are taken. The latest snapshot must always be intact afterwards. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { FileSnapshotStore } from "../../../../cluster/log/file-snapshot-store.js";
-import { encodeManifest } from "../../../../cluster/log/snapshot-manifest.js";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
-import { marker } from "../../contracts/log-store.contract.js";
-import { contentOf } from "../../contracts/snapshot-store.contract.js";
+import { FileSnapshotStore } from "../../../../cluster/log/file-snapshot-store.ts";
+import { encodeManifest } from "../../../../cluster/log/snapshot-manifest.ts";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.ts";
+import { marker } from "../../contracts/log-store.contract.ts";
+import { contentOf } from "../../contracts/snapshot-store.contract.ts";
 
 const DIR = "/data/snapshots";
 

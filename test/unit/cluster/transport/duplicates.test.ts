@@ -1,10 +1,10 @@
 /** Tests that of two processes with one member's identity exactly one goes on, and that a restart is no duplicate. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { newProcessId } from "../../../../cluster/transport/handshake.js";
-import type { TcpTransportOptions } from "../../../../cluster/transport/tcp-transport.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { TcpProxy } from "../../../../load/lib/tcp-proxy.js";
-import { addressOf, makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
+import { newProcessId } from "../../../../cluster/transport/handshake.ts";
+import type { TcpTransportOptions } from "../../../../cluster/transport/tcp-transport.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { TcpProxy } from "../../../../load/lib/tcp-proxy.ts";
+import { addressOf, makePeer, type TestPeer } from "../../../support/tcp-nodes.ts";
 
 vi.setConfig({ testTimeout: 30_000 });
 

@@ -2,8 +2,8 @@
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ClusterError } from "../../../../cluster/base/errors.js";
-import type { PeerMessage, SnapshotMeta } from "../../../../cluster/base/types.js";
+import { ClusterError } from "../../../../cluster/base/errors.ts";
+import type { PeerMessage, SnapshotMeta } from "../../../../cluster/base/types.ts";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -13,8 +13,8 @@ import {
   HANDSHAKE_BODY_BYTES_MAX,
   type WireFrame,
   WireKind,
-} from "../../../../cluster/transport/frame-codec.js";
-import type { PeerFrame } from "../../../../cluster/transport/transport.js";
+} from "../../../../cluster/transport/frame-codec.ts";
+import type { PeerFrame } from "../../../../cluster/transport/transport.ts";
 
 const EMPTY = new Uint8Array(0);
 

@@ -9,7 +9,7 @@ import {
   drawNonce,
   type HandshakeRefusalCode,
   type HandshakeSelf,
-} from "../../../../cluster/transport/handshake.js";
+} from "../../../../cluster/transport/handshake.ts";
 
 const SECRET = new TextEncoder().encode("a secret");
 

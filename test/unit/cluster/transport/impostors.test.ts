@@ -7,12 +7,12 @@ import {
   FrameDecoder,
   type WireFrame,
   WireKind,
-} from "../../../../cluster/transport/frame-codec.js";
-import { AcceptorHandshake } from "../../../../cluster/transport/handshake.js";
-import { acceptTls, bindingOf } from "../../../../cluster/transport/peer-tls.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { makePeer, pause, type TestPeer } from "../../../support/tcp-nodes.js";
-import { until } from "../../../support/until.js";
+} from "../../../../cluster/transport/frame-codec.ts";
+import { AcceptorHandshake } from "../../../../cluster/transport/handshake.ts";
+import { acceptTls, bindingOf } from "../../../../cluster/transport/peer-tls.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { makePeer, pause, type TestPeer } from "../../../support/tcp-nodes.ts";
+import { until } from "../../../support/until.ts";
 
 let server: Server;
 let port: number;

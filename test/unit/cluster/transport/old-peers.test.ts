@@ -1,6 +1,6 @@
 /** Tests that a peer from before 1.3.0, which states no process id, gets no link and is reported as too old. */
 import { expect, it, onTestFinished } from "vitest";
-import { makePeer, startPair } from "../../../support/tcp-nodes.js";
+import { makePeer, startPair } from "../../../support/tcp-nodes.ts";
 
 const WAIT = { timeout: 20_000 };
 

@@ -1,11 +1,11 @@
 /** Tests dialling peers by host name while DNS lookups of other names hang. */
 import { afterEach, expect, test } from "vitest";
-import { PeerNames } from "../../../../cluster/transport/peer-names.js";
-import type { HostAddresses, PeerNameResolver } from "../../../../cluster/transport/peer-sockets.js";
-import type { PeerFrame } from "../../../../cluster/transport/transport.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
-import { until } from "../../../support/until.js";
+import { PeerNames } from "../../../../cluster/transport/peer-names.ts";
+import type { HostAddresses, PeerNameResolver } from "../../../../cluster/transport/peer-sockets.ts";
+import type { PeerFrame } from "../../../../cluster/transport/transport.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { makePeer, type TestPeer } from "../../../support/tcp-nodes.ts";
+import { until } from "../../../support/until.ts";
 
 /** The number of lookups that the system resolver runs concurrently. Others are queued. */
 const AT_A_TIME = 2;

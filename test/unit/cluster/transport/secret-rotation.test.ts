@@ -4,7 +4,7 @@ import {
   AcceptorHandshake,
   DialerHandshake,
   type HandshakeSelf,
-} from "../../../../cluster/transport/handshake.js";
+} from "../../../../cluster/transport/handshake.ts";
 
 const OLD = Buffer.from("the old secret");
 const NEW = Buffer.from("the new secret");

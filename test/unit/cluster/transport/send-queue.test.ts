@@ -1,6 +1,6 @@
 /** Tests the send queue of a peer connection: its order, its size limit, and the merging of small buffers. */
 import { describe, expect, test } from "vitest";
-import { PeerSendQueue } from "../../../../cluster/transport/send-queue.js";
+import { PeerSendQueue } from "../../../../cluster/transport/send-queue.ts";
 
 function frame(...sizes: number[]) {
   const parts = sizes.map((size, i) => new Uint8Array(size).fill(i + 1));

@@ -8,12 +8,12 @@ import {
   FrameDecoder,
   type WireFrame,
   WireKind,
-} from "../../../../cluster/transport/frame-codec.js";
-import { DialerHandshake, type HandshakeSelf } from "../../../../cluster/transport/handshake.js";
-import { HANDSHAKES_MAX } from "../../../../cluster/transport/timings.js";
-import { seededBytes } from "../../../support/seeded-random.js";
-import { addressOf, makePeer, peerClock, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
-import { until } from "../../../support/until.js";
+} from "../../../../cluster/transport/frame-codec.ts";
+import { DialerHandshake, type HandshakeSelf } from "../../../../cluster/transport/handshake.ts";
+import { HANDSHAKES_MAX } from "../../../../cluster/transport/timings.ts";
+import { seededBytes } from "../../../support/seeded-random.ts";
+import { addressOf, makePeer, peerClock, startPair, type TestPeer } from "../../../support/tcp-nodes.ts";
+import { until } from "../../../support/until.ts";
 
 const SELF: HandshakeSelf = {
   id: "3",

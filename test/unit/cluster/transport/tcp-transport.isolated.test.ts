@@ -3,11 +3,11 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
-import type { Timers } from "../../../../cluster/base/types.js";
-import { timingsFor } from "../../../../cluster/transport/timings.js";
-import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
-import { freePort } from "../../../../load/lib/support.js";
-import { systemClock } from "../../../../src/base/runtime/clock.js";
+import type { Timers } from "../../../../cluster/base/types.ts";
+import { timingsFor } from "../../../../cluster/transport/timings.ts";
+import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.ts";
+import { freePort } from "../../../../load/lib/support.ts";
+import { systemClock } from "../../../../src/base/runtime/clock.ts";
 import {
   addressOf,
   makePeer,
@@ -15,8 +15,8 @@ import {
   peerClock,
   startPair,
   type TestPeer,
-} from "../../../support/tcp-nodes.js";
-import { until } from "../../../support/until.js";
+} from "../../../support/tcp-nodes.ts";
+import { until } from "../../../support/until.ts";
 
 const closers: (() => Promise<void>)[] = [];
 

@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { acceptTls, dialTls } from "../../../../cluster/transport/peer-tls.js";
-import { addressOf, makePeer } from "../../../support/tcp-nodes.js";
-import { until } from "../../../support/until.js";
+import { acceptTls, dialTls } from "../../../../cluster/transport/peer-tls.ts";
+import { addressOf, makePeer } from "../../../support/tcp-nodes.ts";
+import { until } from "../../../support/until.ts";
 
 const PAYLOAD = "a known payload";
 type Relay = (near: Socket, far: Socket, join: (a: Socket, b: Socket) => void) => void;

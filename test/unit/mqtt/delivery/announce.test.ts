@@ -1,11 +1,11 @@
 /** Tests the delivery of `$SYS` messages. They are not stored, so each is either sent immediately or dropped. */
 import { beforeEach, expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";
-import type { StoredMessage } from "../../../../src/state-machine/message.js";
-import { FilterSet } from "../../../../src/topics/filter-set.js";
-import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { NO_PROPERTIES } from "../../../../src/state-machine/command.ts";
+import type { StoredMessage } from "../../../../src/state-machine/message.ts";
+import { FilterSet } from "../../../../src/topics/filter-set.ts";
+import { Replicated, TestNode } from "./support/node.ts";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.ts";
 
 let server: TestServer;
 beforeEach(() => {

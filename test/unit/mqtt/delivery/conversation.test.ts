@@ -1,8 +1,8 @@
 /** Tests the packets that one client receives from one node when nothing fails. Packets are compared as text. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
-import { options } from "./support/session.js";
+import { Replicated, TestNode } from "./support/node.ts";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
 
 let node: TestNode;
 let server: TestServer;

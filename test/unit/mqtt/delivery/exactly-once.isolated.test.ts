@@ -7,17 +7,17 @@
  */
 
 import { expect, test, vi } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { filterMatches } from "../../../../src/base/topic-names/topic-name.js";
-import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.js";
-import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
-import { sample } from "../../../support/effort.js";
-import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.js";
-import { options } from "./support/session.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { filterMatches } from "../../../../src/base/topic-names/topic-name.ts";
+import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.ts";
+import type { SubscriptionOptions } from "../../../../src/state-machine/command.ts";
+import { sample } from "../../../support/effort.ts";
+import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.ts";
+import { options } from "./support/session.ts";
 
-vi.mock(import("../../../../src/base/limits/limits.js"), async (original) => {
+vi.mock(import("../../../../src/base/limits/limits.ts"), async (original) => {
   const real = await original();
-  const { scale } = await import("./support/scale.js");
+  const { scale } = await import("./support/scale.ts");
   const limits = { ...real.limits };
   Object.defineProperty(limits, "inflightMax", { get: () => scale.inflightMax });
   Object.defineProperty(limits, "unsettledMax", { get: () => scale.unsettledMax });

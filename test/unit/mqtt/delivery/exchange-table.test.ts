@@ -1,8 +1,8 @@
 /** Compares the table of in-flight QoS 1 and 2 messages with a plain `Map`. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.js";
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
 
 const id = fc.oneof(
   fc.integer({ min: 1, max: 40 }),

@@ -1,8 +1,8 @@
 /** Tests that a QoS 2 message expires only until its delivery begins (MQTT-3.3.2-5, MQTT-4.3.3-7). */
 import { beforeEach, describe, expect, test } from "vitest";
-import type { ConnectOptions, Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import type { ConnectOptions, Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 let nodes: Succession;
 

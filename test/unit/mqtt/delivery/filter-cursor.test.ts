@@ -1,16 +1,16 @@
 /** Tests that `FilterCursor` gives the filters that are worked out from all of a session's subscriptions. */
 import { expect, test } from "vitest";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { FilterCursor } from "../../../../src/protocols/mqtt/delivery/filter-cursor.js";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { FilterCursor } from "../../../../src/protocols/mqtt/delivery/filter-cursor.ts";
 import {
   filtersAbove,
   NO_FILTERS,
   pendingRanges,
   type SubscriptionRange,
-} from "../../../../src/protocols/mqtt/delivery/subscription-ranges.js";
-import { FilterSet } from "../../../../src/topics/filter-set.js";
-import { sample } from "../../../support/effort.js";
-import { standing } from "./support/session.js";
+} from "../../../../src/protocols/mqtt/delivery/subscription-ranges.ts";
+import { FilterSet } from "../../../../src/topics/filter-set.ts";
+import { sample } from "../../../support/effort.ts";
+import { standing } from "./support/session.ts";
 
 test.each(Array.from({ length: sample(8, 200) }, (_, seed) => seed + 1))(
   "the timeline has the right filters at every position (seed %i)",

@@ -1,11 +1,11 @@
 /** Tests deliveries that need a substitute packet id, because the id derived from their position is already in use. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.js";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { OLDEST_SERVING_VERSION } from "../../../../src/state-machine/cluster-version.ts";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 let nodes: Succession;
 

@@ -1,9 +1,9 @@
 /** Tests how many messages are reported as lost when a session resumes. */
 import { expect, test, vi } from "vitest";
-import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
-import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
-import { lostMessages } from "../../../../src/protocols/mqtt/delivery/lost.js";
-import { keptSession, standing } from "./support/session.js";
+import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.ts";
+import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.ts";
+import { lostMessages } from "../../../../src/protocols/mqtt/delivery/lost.ts";
+import { keptSession, standing } from "./support/session.ts";
 
 test.each([
   { trimmed: 0, through: 5, lost: 0 },

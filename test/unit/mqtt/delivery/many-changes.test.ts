@@ -1,8 +1,8 @@
 /** Tests that when a lagging client subscribes and unsubscribes many times, each change applies from the position where it was made. */
 import { beforeEach, expect, test } from "vitest";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 const CHANGES = 100;
 

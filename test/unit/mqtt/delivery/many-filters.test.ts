@@ -3,11 +3,11 @@
  * has its filters and its session's list built from scratch for every change, and serves as the reference.
  */
 import { expect, test } from "vitest";
-import { seededRandom } from "../../../../load/lib/support.js";
-import { subscriptionsCost } from "../../../../src/state-machine/sessions/costs.js";
-import { sample } from "../../../support/effort.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { seededRandom } from "../../../../load/lib/support.ts";
+import { subscriptionsCost } from "../../../../src/state-machine/sessions/costs.ts";
+import { sample } from "../../../support/effort.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 const TOPICS = ["a", "b", "c/1", "c/2"];
 const FILTERS = [...TOPICS, "c/+"];

@@ -1,6 +1,6 @@
 /** Tests how a packet id is derived from a message's position. */
 import { expect, test } from "vitest";
-import { PACKET_IDS, packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
+import { PACKET_IDS, packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.ts";
 
 test.each([
   [1, 1],

@@ -1,15 +1,15 @@
 /** Tests when and in which batches clients' acknowledgements are proposed to the log. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
 import {
   ProgressGatherer,
   type ProgressReporter,
-} from "../../../../src/protocols/mqtt/delivery/progress-gatherer.js";
-import type { Command, SessionProgress } from "../../../../src/state-machine/command.js";
-import type { CommandResult } from "../../../../src/state-machine/effects.js";
-import { ManualClock } from "../../../support/manual-clock.js";
-import { publishOf } from "../../commands/arbitrary-command.js";
-import { open } from "../../state-machine/session-script.js";
+} from "../../../../src/protocols/mqtt/delivery/progress-gatherer.ts";
+import type { Command, SessionProgress } from "../../../../src/state-machine/command.ts";
+import type { CommandResult } from "../../../../src/state-machine/effects.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
+import { publishOf } from "../../commands/arbitrary-command.ts";
+import { open } from "../../state-machine/session-script.ts";
 
 let clock: ManualClock;
 let gatherer: ProgressGatherer;

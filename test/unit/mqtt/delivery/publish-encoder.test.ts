@@ -2,10 +2,10 @@
 import fc from "fast-check";
 import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
-import { packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
-import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.js";
-import type { StoredMessage } from "../../../../src/state-machine/message.js";
-import { type Filter, FilterSet } from "../../../../src/topics/filter-set.js";
+import { packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.ts";
+import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.ts";
+import type { StoredMessage } from "../../../../src/state-machine/message.ts";
+import { type Filter, FilterSet } from "../../../../src/topics/filter-set.ts";
 
 const NOW_MS = 1_000;
 const encoders = { 4: new PublishEncoder(4, () => NOW_MS), 5: new PublishEncoder(5, () => NOW_MS) };

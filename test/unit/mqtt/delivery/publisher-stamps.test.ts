@@ -1,14 +1,14 @@
 /** Tests that MQTT subscribers who ask for publishers share their encoded bytes only with each other. */
 import { expect, it, vi } from "vitest";
-import { NO_LIMITS } from "../../../../src/base/access/model.js";
-import { Permissions } from "../../../../src/base/access/permissions.js";
-import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.js";
-import { PublisherStamps } from "../../../../src/protocols/mqtt/delivery/publisher-stamps.js";
-import { copyMessage, createMessage, transientMessage } from "../../../../src/state-machine/message.js";
-import { clientPublisher } from "../../../../src/state-machine/publisher.js";
-import { FilterSet } from "../../../../src/topics/filter-set.js";
-import { DeliveryBatch } from "../../../../src/topics/subscriber.js";
-import { optionsOf } from "../../state-machine/session-script.js";
+import { NO_LIMITS } from "../../../../src/base/access/model.ts";
+import { Permissions } from "../../../../src/base/access/permissions.ts";
+import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.ts";
+import { PublisherStamps } from "../../../../src/protocols/mqtt/delivery/publisher-stamps.ts";
+import { copyMessage, createMessage, transientMessage } from "../../../../src/state-machine/message.ts";
+import { clientPublisher } from "../../../../src/state-machine/publisher.ts";
+import { FilterSet } from "../../../../src/topics/filter-set.ts";
+import { DeliveryBatch } from "../../../../src/topics/subscriber.ts";
+import { optionsOf } from "../../state-machine/session-script.ts";
 
 const FILTERS = new FilterSet(["a", "b"].map((filter) => ({ filter, qos: 0 })));
 const seeing = (...filters: string[]) => new Permissions(["#"], [], NO_LIMITS, false, filters);

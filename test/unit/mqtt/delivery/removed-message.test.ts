@@ -1,8 +1,8 @@
 /** Tests that a QoS 2 exchange is completed even if its message is removed while the client is offline. */
 import { describe, expect, test } from "vitest";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 describe.each<[string, (nodes: Succession, peer: Peer) => void]>([
   ["the connection closes", (_, peer) => peer.disconnect()],

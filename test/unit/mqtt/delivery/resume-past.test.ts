@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 it("after a failover to a node that has kept more history, a client gets no messages older than one it already received", () => {
   const nodes = new Succession();

@@ -1,9 +1,9 @@
 /** Tests the delivery of retained messages when a persistent session reconnects before it has received them all. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 let nodes: Succession;
 

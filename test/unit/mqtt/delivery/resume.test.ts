@@ -1,10 +1,10 @@
 /** Tests the packets that a persistent session receives when it reconnects, to the same node or after a failover. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { publishOf } from "../../commands/arbitrary-command.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { publishOf } from "../../commands/arbitrary-command.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 let nodes: Succession;
 

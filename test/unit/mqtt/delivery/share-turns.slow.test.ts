@@ -1,11 +1,11 @@
 /** Tests shared subscribers (workers): fairness between their subscriptions, prefetching, and the return of unsent messages. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { sharedCounts } from "../../../support/counts.js";
-import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
-import { options } from "./support/session.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { sharedCounts } from "../../../support/counts.ts";
+import { Replicated, TestNode } from "./support/node.ts";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
 
 let state: Replicated;
 let node: TestNode;

@@ -1,9 +1,9 @@
 /** Tests the packets that members of a shared subscription receive, once the state machine has assigned them messages. */
 import { beforeEach, expect, test } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
-import { options } from "./support/session.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { Replicated, TestNode } from "./support/node.ts";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
 
 let state: Replicated;
 let node: TestNode;

@@ -1,10 +1,10 @@
 /** Tests that the bytes in flight adapt to a client's speed. This matters because responses such as PINGRESP queue behind them. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { Line, type LineOptions } from "./support/line.js";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { Line, type LineOptions } from "./support/line.ts";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 const KIB = 1024;
 const PAYLOAD_BYTES = 272;

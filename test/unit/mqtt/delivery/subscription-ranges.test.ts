@@ -1,8 +1,8 @@
 /** Tests working out which of a session's filters were active at each message position. */
 import { expect, test } from "vitest";
-import { filterSequenceOf } from "../../../../src/protocols/mqtt/delivery/subscription-ranges.js";
-import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.js";
-import { standing } from "./support/session.js";
+import { filterSequenceOf } from "../../../../src/protocols/mqtt/delivery/subscription-ranges.ts";
+import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.ts";
+import { standing } from "./support/session.ts";
 
 const span = (filter: string, since: number, until = Number.POSITIVE_INFINITY): SessionSubscription =>
   standing(filter, 1, { since, until });

@@ -3,9 +3,9 @@
  * subscriptions alone (MQTT 5.0, 3.10.4). A repeated SUBSCRIBE loses no message (MQTT-3.8.4-4).
  */
 import { beforeEach, describe, expect, test } from "vitest";
-import type { Peer } from "./support/peer.js";
-import { options } from "./support/session.js";
-import { Succession } from "./support/succession.js";
+import type { Peer } from "./support/peer.ts";
+import { options } from "./support/session.ts";
+import { Succession } from "./support/succession.ts";
 
 let nodes: Succession;
 

@@ -6,11 +6,11 @@ import {
   encodeAck,
   encodeAckWithProperties,
   writeAck,
-} from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
-import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
-import { bytes } from "../../../integration/mqtt/support/raw-client.js";
-import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";
+} from "../../../../src/protocols/mqtt/packets/acknowledgement.ts";
+import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.ts";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
+import { bytes } from "../../../integration/mqtt/support/raw-client.ts";
+import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.ts";
 
 const TYPES = [
   ["PUBACK", PacketType.Puback, "40", [0, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99]],

@@ -4,9 +4,9 @@ import {
   type Connack,
   encodeConnack,
   unsupportedVersionConnack,
-} from "../../../../src/protocols/mqtt/packets/connack.js";
-import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
-import { bytes } from "../../../integration/mqtt/support/raw-client.js";
+} from "../../../../src/protocols/mqtt/packets/connack.ts";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
+import { bytes } from "../../../integration/mqtt/support/raw-client.ts";
 
 const ACCEPTED: Connack = { sessionPresent: false, reason: Reason.Success };
 

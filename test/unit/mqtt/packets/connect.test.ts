@@ -1,15 +1,15 @@
 /** Tests decoding CONNECT (MQTT 3.1.1 and 5.0, 3.1). test/integration/mqtt/ tests the responses of a running server. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
 import {
   type ConnectPacket,
   decodeConnect,
   lastingFields,
   readLevel,
-} from "../../../../src/protocols/mqtt/packets/connect.js";
-import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
-import { bytes, text } from "../../../integration/mqtt/support/raw-client.js";
-import { MALFORMED, outcome, type Refusal } from "./outcome.js";
+} from "../../../../src/protocols/mqtt/packets/connect.ts";
+import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.ts";
+import { bytes, text } from "../../../integration/mqtt/support/raw-client.ts";
+import { MALFORMED, outcome, type Refusal } from "./outcome.ts";
 
 const connect = (level: 4 | 5, script: string | Buffer) =>
   outcome(script, (...range) => decodeConnect(level, ...range));

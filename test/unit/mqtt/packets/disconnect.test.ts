@@ -1,9 +1,9 @@
 /** Tests encoding and decoding DISCONNECT (MQTT 5.0, 3.14). */
 import { describe, expect, it } from "vitest";
-import { decodeDisconnect, encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
-import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
-import { bytes } from "../../../integration/mqtt/support/raw-client.js";
-import { outcome } from "./outcome.js";
+import { decodeDisconnect, encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.ts";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
+import { bytes } from "../../../integration/mqtt/support/raw-client.ts";
+import { outcome } from "./outcome.ts";
 
 describe("DISCONNECT", () => {
   it.each([

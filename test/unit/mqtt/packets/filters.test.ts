@@ -1,15 +1,15 @@
 /** Tests the SUBSCRIBE, SUBACK, UNSUBSCRIBE and UNSUBACK packets (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
 import {
   decodeSubscribe,
   decodeUnsubscribe,
   encodeSuback,
   encodeUnsuback,
-} from "../../../../src/protocols/mqtt/packets/subscribe.js";
-import { bytes, text } from "../../../integration/mqtt/support/raw-client.js";
-import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";
+} from "../../../../src/protocols/mqtt/packets/subscribe.ts";
+import { bytes, text } from "../../../integration/mqtt/support/raw-client.ts";
+import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.ts";
 
 const subscribe = (level: 4 | 5, body: string | Buffer) =>
   outcome(body, (...range) => decodeSubscribe(level, ...range));

@@ -1,13 +1,13 @@
 /** Tests validation of fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every possible first byte, and the Remaining Length. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
 import {
   checkHeader,
   checkLength,
   PACKET_BYTES_MAX,
   publishBytesMax,
-} from "../../../../src/protocols/mqtt/packets/fixed-header.js";
-import { MALFORMED, PROTOCOL_ERROR, refusalOr } from "./outcome.js";
+} from "../../../../src/protocols/mqtt/packets/fixed-header.ts";
+import { MALFORMED, PROTOCOL_ERROR, refusalOr } from "./outcome.ts";
 
 const PAYLOAD_MAX = 1_000_000;
 const check = (level: 4 | 5, first: number, length: number) =>

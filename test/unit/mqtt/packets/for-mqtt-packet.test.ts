@@ -1,11 +1,11 @@
 /** Tests that the independent mqtt-packet library can decode the packets that we encode. */
 import { type Packet, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { encodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { encodeConnack } from "../../../../src/protocols/mqtt/packets/connack.js";
-import { encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
-import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
-import { encodeSuback, encodeUnsuback } from "../../../../src/protocols/mqtt/packets/subscribe.js";
+import { encodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.ts";
+import { encodeConnack } from "../../../../src/protocols/mqtt/packets/connack.ts";
+import { encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.ts";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
+import { encodeSuback, encodeUnsuback } from "../../../../src/protocols/mqtt/packets/subscribe.ts";
 
 /** Decodes one of our packets with mqtt-packet. */
 function theirs(written: Buffer | null, protocolVersion: 4 | 5): Packet {

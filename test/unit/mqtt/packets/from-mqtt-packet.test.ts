@@ -2,13 +2,13 @@
 import fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.js";
-import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
-import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
-import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
-import { readMessageProperties } from "../../../../src/state-machine/message-properties.js";
-import type { Decode } from "./outcome.js";
+import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.ts";
+import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.ts";
+import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.ts";
+import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.ts";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.ts";
+import { readMessageProperties } from "../../../../src/state-machine/message-properties.ts";
+import type { Decode } from "./outcome.ts";
 
 const level = fc.constantFrom(4 as const, 5 as const);
 const packetId = fc.integer({ min: 1, max: 65_535 });

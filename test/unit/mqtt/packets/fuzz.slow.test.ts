@@ -1,17 +1,17 @@
 /** Fuzzes the packet decoders. Any input must be decoded or rejected with `PacketRefused`, whatever bytes follow the packet. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
-import { checkHeader } from "../../../../src/protocols/mqtt/packets/fixed-header.js";
-import { Framer } from "../../../../src/protocols/mqtt/packets/framer.js";
-import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
-import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
-import { readMessageProperties } from "../../../../src/state-machine/message-properties.js";
-import { decodeSimple } from "../../../integration/mqtt/support/decode-simple.js";
-import { bytes, packet, text } from "../../../integration/mqtt/support/raw-client.js";
-import { GOOD_PACKETS } from "./good-packets.js";
-import { refusalOr } from "./outcome.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.ts";
+import { checkHeader } from "../../../../src/protocols/mqtt/packets/fixed-header.ts";
+import { Framer } from "../../../../src/protocols/mqtt/packets/framer.ts";
+import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.ts";
+import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.ts";
+import { readMessageProperties } from "../../../../src/state-machine/message-properties.ts";
+import { decodeSimple } from "../../../integration/mqtt/support/decode-simple.ts";
+import { bytes, packet, text } from "../../../integration/mqtt/support/raw-client.ts";
+import { GOOD_PACKETS } from "./good-packets.ts";
+import { refusalOr } from "./outcome.ts";
 
 type Level = 4 | 5;
 

@@ -1,5 +1,5 @@
 /** Valid packets with many optional fields, for tests that mutate them. */
-import { bytes, packet } from "../../../integration/mqtt/support/raw-client.js";
+import { bytes, packet } from "../../../integration/mqtt/support/raw-client.ts";
 
 /** Valid packets of each type, by protocol level. */
 export const GOOD_PACKETS: Readonly<Record<4 | 5, readonly Buffer[]>> = {

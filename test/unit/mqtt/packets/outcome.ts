@@ -1,6 +1,6 @@
 /** Helpers that return a decoder's result: either the value, or the code and reason of the rejection. */
-import { PacketRefused } from "../../../../src/protocols/mqtt/packets/refusal.js";
-import { bytes } from "../../../integration/mqtt/support/raw-client.js";
+import { PacketRefused } from "../../../../src/protocols/mqtt/packets/refusal.ts";
+import { bytes } from "../../../integration/mqtt/support/raw-client.ts";
 
 export type Decode<Value> = (bytes: Buffer, start: number, end: number) => Value;
 

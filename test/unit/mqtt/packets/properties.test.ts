@@ -1,13 +1,13 @@
 /** Tests every MQTT 5.0 property (2.2.2) in every packet that a client can send, with valid and invalid values. */
 import { describe, expect, it } from "vitest";
-import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { decodeAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
-import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.js";
-import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
-import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
-import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
-import { bytes } from "../../../integration/mqtt/support/raw-client.js";
-import { type Decode, MALFORMED, outcome, PROTOCOL_ERROR, section } from "./outcome.js";
+import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.ts";
+import { decodeAuth } from "../../../../src/protocols/mqtt/packets/auth.ts";
+import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.ts";
+import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.ts";
+import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.ts";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.ts";
+import { bytes } from "../../../integration/mqtt/support/raw-client.ts";
+import { type Decode, MALFORMED, outcome, PROTOCOL_ERROR, section } from "./outcome.ts";
 
 /** A packet that is complete except for its properties. */
 interface Carrier {

@@ -1,9 +1,9 @@
 /** Tests decoding PUBLISH (MQTT 3.1.1 and 5.0, 3.3). */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/base/limits/limits.js";
-import { type PublishPacket, readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
-import { bytes, measured, text } from "../../../integration/mqtt/support/raw-client.js";
-import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";
+import { limits } from "../../../../src/base/limits/limits.ts";
+import { type PublishPacket, readPublish } from "../../../../src/protocols/mqtt/packets/publish.ts";
+import { bytes, measured, text } from "../../../integration/mqtt/support/raw-client.ts";
+import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.ts";
 
 /** Decodes a PUBLISH, and returns it with its topic as a string. */
 function publish(level: 4 | 5, first: number, body: string | Buffer): unknown {

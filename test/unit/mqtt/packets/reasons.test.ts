@@ -1,14 +1,14 @@
 /** Tests reason codes (MQTT 5.0, 2.4), and the mapping from our error codes to them. */
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.js";
-import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
+import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.ts";
+import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.ts";
 import {
   type MqttRefusalCode,
   PacketRefused,
   preferredReasonOf,
   reasonFor,
   returnCodeOf,
-} from "../../../../src/protocols/mqtt/packets/refusal.js";
+} from "../../../../src/protocols/mqtt/packets/refusal.ts";
 
 const ANSWERS = ["connack", "puback", "pubrec", "suback", "unsuback", "disconnect"] as const;
 const isErrorCode = (code: string): code is ErrorCode => code in ERROR_CODES;

@@ -1,6 +1,6 @@
 /** Tests the load averages in `$SYS`, which are moving averages of events per minute. */
 import { expect, it } from "vitest";
-import { LoadAverages } from "../../../../src/protocols/mqtt/sys/sys-topics.js";
+import { LoadAverages } from "../../../../src/protocols/mqtt/sys/sys-topics.ts";
 
 const STEP_MS = 10_000;
 

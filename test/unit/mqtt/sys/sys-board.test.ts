@@ -1,8 +1,8 @@
 /** Tests which `$SYS` values are sent to which subscribers, and when. */
 import { beforeEach, describe, expect, it, test } from "vitest";
-import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.js";
-import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
-import { ManualClock } from "../../../support/manual-clock.js";
+import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.ts";
+import type { SubscriptionOptions } from "../../../../src/state-machine/command.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
 
 const INTERVAL_MS = 10_000;
 

@@ -1,5 +1,5 @@
 /** A simulated network link with limited bandwidth and unlimited buffering, and a client that acknowledges messages. */
-import type { Peer } from "./peer.js";
+import type { Peer } from "./peer.ts";
 
 const STEP_MS = 10;
 /** The non-payload bytes of an MQTT 3.1.1 PUBLISH at QoS 1, with a one-letter topic and a two-byte Remaining Length. */

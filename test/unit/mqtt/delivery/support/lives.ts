@@ -5,17 +5,17 @@
 
 import type { Packet } from "mqtt-packet";
 import { expect } from "vitest";
-import { filterMatches } from "../../../../../src/base/topic-names/topic-name.js";
-import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
-import { OLDEST_SERVING_VERSION } from "../../../../../src/state-machine/cluster-version.js";
-import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
-import type { StoredMessage } from "../../../../../src/state-machine/message.js";
-import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
-import { seededRandom } from "../../../../support/seeded-random.js";
-import { Replicated, TestNode } from "./node.js";
-import { inWords, Peer, TestServer } from "./peer.js";
-import { REAL, scale } from "./scale.js";
-import { options } from "./session.js";
+import { filterMatches } from "../../../../../src/base/topic-names/topic-name.ts";
+import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.ts";
+import { OLDEST_SERVING_VERSION } from "../../../../../src/state-machine/cluster-version.ts";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.ts";
+import type { StoredMessage } from "../../../../../src/state-machine/message.ts";
+import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.ts";
+import { seededRandom } from "../../../../support/seeded-random.ts";
+import { Replicated, TestNode } from "./node.ts";
+import { inWords, Peer, TestServer } from "./peer.ts";
+import { REAL, scale } from "./scale.ts";
+import { options } from "./session.ts";
 
 const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
 /** Topics whose retained messages are replaced, deleted or left to expire. A run with low limits uses all, and others use three. */

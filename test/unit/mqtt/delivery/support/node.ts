@@ -1,14 +1,14 @@
-import type { ErrorCode } from "../../../../../src/base/errors.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/cluster-version.js";
-import type { Command } from "../../../../../src/state-machine/command.js";
-import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
-import { Machine } from "../../../../../src/state-machine/machine.js";
-import type { OutgoingMessage } from "../../../../../src/state-machine/message.js";
-import type { FanoutLimits } from "../../../../../src/topics/registry.js";
-import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../../../../support/array-broker.js";
-import { ArrayMessageStore } from "../../../../support/array-message-store.js";
-import { ManualClock } from "../../../../support/manual-clock.js";
-import { ROOMY } from "../../../topics/fan-out-bench.js";
+import type { ErrorCode } from "../../../../../src/base/errors.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/cluster-version.ts";
+import type { Command } from "../../../../../src/state-machine/command.ts";
+import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.ts";
+import { Machine } from "../../../../../src/state-machine/machine.ts";
+import type { OutgoingMessage } from "../../../../../src/state-machine/message.ts";
+import type { FanoutLimits } from "../../../../../src/topics/registry.ts";
+import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../../../../support/array-broker.ts";
+import { ArrayMessageStore } from "../../../../support/array-message-store.ts";
+import { ManualClock } from "../../../../support/manual-clock.ts";
+import { ROOMY } from "../../../topics/fan-out-bench.ts";
 
 /** The replicated state and messages, which survive a node crash. */
 export class Replicated {

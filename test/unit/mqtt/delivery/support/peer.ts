@@ -1,19 +1,19 @@
 /** A fake client of `MqttDelivery`. It decodes packets with mqtt-packet, and formats them as text for assertions. */
 
 import { type Packet, parser } from "mqtt-packet";
-import { ALL_PERMISSIONS } from "../../../../../src/base/access/permissions.js";
-import { silentLogger } from "../../../../../src/base/runtime/logger.js";
+import { ALL_PERMISSIONS } from "../../../../../src/base/access/permissions.ts";
+import { silentLogger } from "../../../../../src/base/runtime/logger.ts";
 import {
   createDeliveryContext,
   type DeliveryContext,
   type DeliveryOptions,
-} from "../../../../../src/protocols/mqtt/delivery/context.js";
-import { MqttDelivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
-import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
-import { INFLIGHT_TABLE_SINCE } from "../../../../../src/state-machine/replay-rules.js";
-import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
-import { CountingMetrics } from "../../../../integration/mqtt/support/server.js";
-import type { TestNode } from "./node.js";
+} from "../../../../../src/protocols/mqtt/delivery/context.ts";
+import { MqttDelivery } from "../../../../../src/protocols/mqtt/delivery/delivery.ts";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.ts";
+import { INFLIGHT_TABLE_SINCE } from "../../../../../src/state-machine/replay-rules.ts";
+import type { Session } from "../../../../../src/state-machine/sessions/session-view.ts";
+import { CountingMetrics } from "../../../../integration/mqtt/support/server.ts";
+import type { TestNode } from "./node.ts";
 
 /** Formats a packet as one line, such as `PUBLISH a m1 q1 id=1` or `PUBREL 1`, with any flags and properties appended. */
 export function inWords(packet: Packet): string {

@@ -1,7 +1,7 @@
 /** Hand-built sessions and subscriptions, in the form that the state machine exposes. */
-import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
-import { SessionState } from "../../../../../src/state-machine/sessions/session-state.js";
-import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.js";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.ts";
+import { SessionState } from "../../../../../src/state-machine/sessions/session-state.ts";
+import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.ts";
 
 /** A subscription with the options that matter to a test. */
 export function options(filter: string, qos: 0 | 1 | 2, more: Partial<SubscriptionOptions> = {}) {

@@ -1,8 +1,8 @@
 /** Simulates failovers: when a node crashes, the next one continues from the committed state. */
-import { limits } from "../../../../../src/base/limits/limits.js";
-import { PIGGYBACK_MS_MAX } from "../../../../../src/protocols/mqtt/delivery/progress-gatherer.js";
-import { Replicated, TestNode } from "./node.js";
-import { type ConnectOptions, Peer, TestServer } from "./peer.js";
+import { limits } from "../../../../../src/base/limits/limits.ts";
+import { PIGGYBACK_MS_MAX } from "../../../../../src/protocols/mqtt/delivery/progress-gatherer.ts";
+import { Replicated, TestNode } from "./node.ts";
+import { type ConnectOptions, Peer, TestServer } from "./peer.ts";
 
 export class Succession {
   readonly state: Replicated;
