@@ -112,10 +112,9 @@ module.exports = {
     rule("imports-lead-somewhere", { path: "\\.ts$" }, { couldNotResolve: true, path: "^\\." }),
   ],
   options: {
-    // TypeScript 7.0 has no parser that a program can call. This one does not read JSX.
-    parser: "swc",
+    tsPreCompilationDeps: true,
     doNotFollow: { path: "node_modules" },
-    exclude: { path: "^clients/(js/dist|examples)/|\\.tsx$" },
+    exclude: { path: "^clients/(js/dist|examples)/" },
     skipAnalysisNotInRules: true,
   },
 };

@@ -76,6 +76,11 @@ it("no test is disabled with a modifier that Biome misses, such as skipIf or tod
   expect(tests.filter(({ text }) => switched.test(text)).map(({ path }) => path)).toEqual([]);
 });
 
+it("every property test awaits fc.assert, without which it would pass whatever the property finds", () => {
+  const unawaited = /(?<!await |return )fc\.assert\(/;
+  expect(tests.filter(({ text }) => unawaited.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
 it("no test passes toMatchObject a bare regular expression, which would match any string", () => {
   expect(tests.flatMap(barePatterns)).toEqual([]);
 });

@@ -95,7 +95,7 @@ export class NodeThread {
         }
       });
     });
-    worker.on("error", (error) => this.#fail(crashOf(error)));
+    worker.on("error", (error: Error) => this.#fail(crashOf(error)));
     this.ended = new Promise((resolve) => {
       worker.once("exit", () => {
         if (!this.#hasEnded) this.#failure ??= new BrokerError("internal", "the broker's thread has ended");

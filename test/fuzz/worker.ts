@@ -100,5 +100,5 @@ async function main({ order, corpus }: Errand): Promise<void> {
 // Some decoders leave timers and listeners behind, so exit explicitly after the last report or when the parent is gone.
 process.on("disconnect", () => process.exit(1));
 process.once("message", (errand: Errand) => {
-  void main(errand).then(() => process.disconnect());
+  void main(errand).then(() => process.disconnect?.());
 });

@@ -1,7 +1,7 @@
 /** Generates the reference for the metrics by scraping real nodes of each kind. */
 import { readdirSync } from "node:fs";
 import { text } from "node:stream/consumers";
-import { Registry } from "prom-client";
+import { Registry } from "@prometheus-io/client";
 import { expect, onTestFinished, vi } from "vitest";
 import { asLocalAdministrator, edgeOf, started } from "../integration/edges/stage.ts";
 import { ask, startTlsNode } from "../integration/tls/support.ts";

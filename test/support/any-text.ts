@@ -1,5 +1,5 @@
 /** Generates text from any code points. This avoids fast-check's "binary" unit, which builds and keeps a table of all 1.1 million. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const SURROGATES_FROM = 0xd800;
 const SURROGATES = 0x800;

@@ -1,5 +1,5 @@
 /** Runs before each test file, to fix the seed and make assertions cheaper. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { chai, expect } from "vitest";
 import { tuneThread } from "../../src/base/runtime/tune-thread.ts";
 

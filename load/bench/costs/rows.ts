@@ -1,5 +1,4 @@
 /** Measures the rows of one feature: it sets them up on each server, samples them, and cleans up. */
-import * as crypto from "node:crypto";
 import { at } from "../stores/store.ts";
 import { type Build, Context } from "./context.ts";
 import type { Feature, Interface, Setup } from "./feature.ts";
@@ -41,7 +40,7 @@ function peerOf({ mosquitto, nats, argon2 }: Feature, way: Interface, setup: Set
   if (mosquitto && (way === "mqtt" || way === "serve"))
     return { name: "mosquitto", setup, host: "mosquitto", isMissing: isMissing("mosquitto") };
   if (nats) return { name: "NATS", setup: nats, host: "nats", isMissing: isMissing("nats") };
-  return argon2 && { name: "Node's Argon2", setup: argon2, isMissing: !("argon2" in crypto) };
+  return argon2 && { name: "Node's Argon2", setup: argon2, isMissing: false };
 }
 
 async function sideOf(context: Context, setup: Setup, pids = () => context.host.pids): Promise<Side> {

@@ -113,7 +113,7 @@ class Device {
       }
     });
     socket.once(openEvent(address), () => socket.write(connectPacket(this.#name, false)));
-    socket.on("data", (bytes) => reader.feed(bytes));
+    socket.on("data", (bytes: Buffer) => reader.feed(bytes));
     socket.on("error", (error: NodeJS.ErrnoException) => {
       cause = `${error.syscall ?? "TLS"} ${error.code}`;
     });

@@ -133,7 +133,7 @@ export class StrictClient {
       socket.destroy();
     });
     // Combine the responses to all packets of a read into one write. Otherwise this client would be too slow to keep a node busy.
-    socket.on("data", (bytes) => {
+    socket.on("data", (bytes: Buffer) => {
       socket.cork();
       packets.parse(bytes);
       socket.uncork();

@@ -35,11 +35,11 @@ class Relay extends Duplex {
     super();
     this.#client = client;
     this.#broker = connect({ host, port, noDelay: true });
-    client.on("data", (bytes) => {
+    client.on("data", (bytes: Buffer) => {
       this.#fromClient.feed(bytes);
       this.push(bytes);
     });
-    this.#broker.on("data", (bytes) => this.#fromBroker.feed(bytes));
+    this.#broker.on("data", (bytes: Buffer) => this.#fromBroker.feed(bytes));
     const end = (): void => {
       this.destroy();
     };

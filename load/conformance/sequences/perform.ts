@@ -22,7 +22,7 @@ class Conversation {
   private constructor(socket: Socket) {
     this.#socket = socket;
     const reader = new PacketReader((first, body) => this.#heard.push({ first, body: Buffer.from(body) }));
-    socket.on("data", (bytes) => {
+    socket.on("data", (bytes: Buffer) => {
       reader.feed(bytes);
       this.#wake();
     });

@@ -4,7 +4,7 @@
  */
 
 import { readdir, stat } from "node:fs/promises";
-import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
+import { Counter, collectDefaultMetrics, Gauge, Registry } from "@prometheus-io/client";
 import { systemScheduler } from "../../../common/scheduler.ts";
 import { TIMER_MS_MAX } from "./clock.ts";
 import { Latencies } from "./latencies.ts";

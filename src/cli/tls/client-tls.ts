@@ -74,7 +74,7 @@ export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promis
   const secureContext = await clientContext(ca, cert, key);
   current = {
     options: { secureContext },
-    agent: new Agent({ keepAlive: true, noDelay: true, timeout: IDLE_MS_MAX, secureContext }),
+    agent: new Agent({ keepAlive: true, timeout: IDLE_MS_MAX, secureContext }),
     hasCertificate: cert !== undefined,
   };
 }

@@ -192,7 +192,7 @@ function keysOfPem(text: string): JWK[] {
   try {
     return blocks
       .filter((block) => !authorities.includes(block))
-      .map((block) => createPublicKey(block).export({ format: "jwk" }));
+      .map((block) => ({ ...createPublicKey(block).export({ format: "jwk" }) }));
   } catch {
     return refuse("a PEM block of the key file is damaged, or is not an RSA, EC or Ed25519 key");
   }

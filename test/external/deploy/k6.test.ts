@@ -27,7 +27,7 @@ function k6(command: string, more = {}, { name, password } = administrator.accou
   return new Promise<{ code: number; said: string }>((resolve) => {
     // An empty address turns off k6's own HTTP port.
     exec(`${command} --quiet --no-color --address ''`, { env }, (error, out, err) =>
-      resolve({ code: error ? (error.code ?? 1) : 0, said: out + err }),
+      resolve({ code: error ? Number(error.code ?? 1) : 0, said: out + err }),
     );
   });
 }

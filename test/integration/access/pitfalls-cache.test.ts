@@ -1,5 +1,5 @@
 /** Tests that the cache of permission checks always gives the same result as an uncached check, even for names that look alike. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
 import { AccessRules } from "../../../src/base/access/rules.ts";
@@ -42,7 +42,7 @@ function rulesOf(changes: readonly AccessChange[]): AccessRules {
   return rules;
 }
 
-test("after random grants and revocations, a cached permission check equals an uncached one", () => {
+test("after random grants and revocations, a cached permission check equals an uncached one", async () => {
   const property = fc.property(steps, (all) => {
     const changes = [...BASE];
     const used = rulesOf(changes);
@@ -56,5 +56,5 @@ test("after random grants and revocations, a cached permission check equals an u
       }
     }
   });
-  fc.assert(property, { numRuns: 15, seed: 1 });
+  await fc.assert(property, { numRuns: 15, seed: 1 });
 });

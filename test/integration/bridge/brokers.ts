@@ -105,7 +105,7 @@ export class PlayedBroker {
     const reader = parser().on("packet", (packet) => {
       if (!socket.writableEnded) this.#take(packet);
     });
-    socket.on("data", (bytes) => reader.parse(bytes));
+    socket.on("data", (bytes: Buffer) => reader.parse(bytes));
     socket.on("close", () => {
       this.openConnections -= 1;
     });

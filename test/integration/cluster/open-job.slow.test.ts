@@ -56,7 +56,7 @@ class Worker {
     const clientId = `${this.#filter} ${this.qos}`;
     this.#socket?.destroy();
     this.#socket = connect({ ...address, noDelay: true }).on("error", () => undefined);
-    this.#socket.on("data", (bytes) => {
+    this.#socket.on("data", (bytes: Buffer) => {
       reader.parse(bytes);
       this.#socket.write(Buffer.from(this.#answers.splice(0)));
     });

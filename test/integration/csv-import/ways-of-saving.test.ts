@@ -1,6 +1,6 @@
 /** Tests that a table in any CSV dialect is read correctly, or else that the error names a flag that fixes the problem. */
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { sample } from "../../support/effort.ts";
 import { preview } from "./support.ts";
@@ -62,7 +62,7 @@ const tables = fc.uniqueArray(
 );
 
 it("a random table in any CSV dialect is read correctly, or the error suggests a flag that makes it readable", async () => {
-  const property = fc.asyncProperty(tables, ways, async (table, way) => {
+  const property = fc.property(tables, ways, async (table, way) => {
     const { timeZone, year, useGrouping, separator } = way;
     const [locale, order, mark] = way.locale;
     const dates = new Intl.DateTimeFormat(locale, { timeZone, year, month: "numeric", day: "numeric" });

@@ -103,14 +103,15 @@ function addListenerBehindNodes(): () => void {
   const { emit } = Server.prototype;
   const spy = vi.spyOn(Server.prototype, "emit").mockImplementation(function (
     this: Server,
-    event: string,
+    event: string | symbol,
     ...values: unknown[]
   ) {
     if (event !== "connection") return Reflect.apply(emit, this, [event, ...values]);
     const [nodes, ...others] = this.listeners(event);
-    nodes?.apply(this, values);
-    (values[0] as Socket).on("data", () => undefined);
-    for (const listener of others) listener.apply(this, values);
+    const socket = values[0] as Socket;
+    nodes?.call(this, socket);
+    socket.on("data", () => undefined);
+    for (const listener of others) listener.call(this, socket);
     return true;
   });
   return () => spy.mockRestore();

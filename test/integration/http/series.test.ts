@@ -1,5 +1,5 @@
 /** Tests GET /topic/series, which aggregates a topic's messages into a time series. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/history/series.ts";
 import { numericFieldsOf, parseNumericValue } from "../../../common/fields.ts";
@@ -80,7 +80,7 @@ it("a series equals the aggregates computed directly from the history", async ()
     last: maybe(fc.nat(1_500)),
   });
   let [mostPoints, mostRecords] = [0, 0];
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(burst, { minLength: 8, maxLength: 8 }),
     fc.array(ask, { minLength: 5, maxLength: 5 }),
     fc.nat(3),
@@ -127,8 +127,8 @@ it("a series equals the aggregates computed directly from the history", async ()
   expect(mostRecords).toBeGreaterThan(1_000);
 });
 
-it("every field path that the dashboard or a hint offers resolves to the field's value", () => {
-  fc.assert(
+it("every field path that the dashboard or a hint offers resolves to the field's value", async () => {
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (json) => {
       const text = JSON.stringify(json);
       for (const [path, value] of numericFieldsOf(text))

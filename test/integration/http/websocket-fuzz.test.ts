@@ -1,5 +1,5 @@
 /** Fuzzes the WebSocket endpoint with split, merged and corrupt frames. The server must stay healthy and leak no connection. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, expect, it } from "vitest";
 import { clientFrame } from "../../support/websocket-frames.ts";
 import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.ts";
@@ -37,7 +37,7 @@ const conversation = fc.record({
 it("no sequence of WebSocket frames causes a server error or leaks a connection", async () => {
   const { host, streams } = await startServing();
   await fc.assert(
-    fc.asyncProperty(conversation, async ({ frames, piece, talks, end }) => {
+    fc.property(conversation, async ({ frames, piece, talks, end }) => {
       const raw = await openUpgraded(host);
       const stream = streams.at(-1)!;
       stream.resume();

@@ -131,7 +131,7 @@ export function converse({ mqtt }: Server, packets: readonly Buffer[]): Promise<
       else if (answers.push(Buffer.from(body)) === packets.length) resolve({ socket, answers, topics });
     });
     socket
-      .on("data", (bytes) => reader.feed(bytes))
+      .on("data", (bytes: Buffer) => reader.feed(bytes))
       .once("close", () => resolve({ socket, answers, topics }));
     for (const bytes of packets) socket.write(bytes);
   });

@@ -1,5 +1,5 @@
 /** Sends packets with a few corrupted bytes to a running server. It must serve or close the client without an internal error. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.ts";
 import {
@@ -51,7 +51,7 @@ it("corrupted packets cause no internal error and do not affect other clients", 
   const bystander = await RawClient.connected(server.port, "bystander");
   bystander.send(subscribePacket(1, 0, "bystander"));
   await bystander.expect("90 03 00 01 00");
-  await fc.assert(fc.asyncProperty(packets, changes, fc.boolean(), play), { numRuns: RUNS });
+  await fc.assert(fc.property(packets, changes, fc.boolean(), play), { numRuns: RUNS });
   expect(server.metrics.of("refused internal")).toBe(0);
   bystander.send(publishPacket("bystander", "still here"));
   await bystander.expect(publishPacket("bystander", "still here"));

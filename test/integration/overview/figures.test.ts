@@ -1,5 +1,5 @@
 /** Tests the overview's figures (rates, history, subscriber lag and rankings) with a manual clock. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.ts";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
@@ -57,7 +57,7 @@ function stage(isWide = false) {
 it("a subscriber's lag equals the number of matching messages, even if its filters overlap", () => {
   const topics = fc.array(fc.constantFrom("a", "a/b", "a/c", "d/b"), { minLength: 20, maxLength: 40 });
   const filters = fc.subarray(["#", "a/#", "+/b", "a", "none"]);
-  const property = fc.asyncProperty(
+  const property = fc.property(
     topics,
     filters,
     fc.nat(30),

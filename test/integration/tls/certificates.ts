@@ -1,6 +1,6 @@
 /** Creates the certificates that the tests need, including kinds that `jangada certs` refuses to make. */
 import "reflect-metadata";
-import { createPrivateKey, generateKeyPairSync, type KeyPairKeyObjectResult, webcrypto } from "node:crypto";
+import { createPrivateKey, generateKeyPairSync, type KeyObject, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 
@@ -15,7 +15,7 @@ interface Wish {
   readonly names?: readonly string[];
   /** The start and end of the validity, in days from now. */
   readonly days?: readonly [number, number];
-  readonly keys?: KeyPairKeyObjectResult;
+  readonly keys?: { readonly publicKey: KeyObject; readonly privateKey: KeyObject };
   readonly usage?: "serverAuth";
 }
 

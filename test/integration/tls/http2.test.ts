@@ -9,7 +9,7 @@ import { buffer } from "node:stream/consumers";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Agent, fetch } from "undici";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { findProgram } from "../../../load/lib/paths.ts";
@@ -41,9 +41,9 @@ test.each([
   },
 );
 
-test("the ALPN parser does not throw on arbitrary bytes", () => {
+test("the ALPN parser does not throw on arbitrary bytes", async () => {
   const fewValues = fc.uint8Array({ max: 16, minLength: 40, maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), fewValues), (bytes) =>
       Array.isArray(offeredProtocols(Buffer.from(bytes))),
     ),

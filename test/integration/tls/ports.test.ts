@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
 import { limits } from "../../../src/base/limits/limits.ts";
@@ -39,7 +39,7 @@ test.each<[string, string | Buffer, string | null]>([
   ["v2, unspecified", v2("21 00 0000"), null],
 ])(
   "a PROXY header is parsed, is incomplete when truncated, and is read safely when damaged: %s",
-  (_name, header, address) => {
+  async (_name, header, address) => {
     const bytes = Buffer.concat([Buffer.from(header), Buffer.from("rest\r\n")]);
     const { length } = header;
     expect(readProxyHeader(bytes)).toEqual({ length, source: address && { address, port: 9 } });
@@ -49,7 +49,7 @@ test.each<[string, string | Buffer, string | null]>([
       const read = readProxyHeader(Buffer.from(bytes).fill(byte, at, at + 1));
       return typeof read === "string" || read.length <= bytes.length;
     };
-    fc.assert(fc.property(fc.nat(length), fc.nat(255), staysInside));
+    await fc.assert(fc.property(fc.nat(length), fc.nat(255), staysInside));
   },
 );
 

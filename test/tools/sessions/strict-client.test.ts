@@ -26,7 +26,7 @@ class Played {
         if (packet.cmd === "connect")
           this.say({ cmd: "connack", returnCode: 0, sessionPresent: this.sessionPresent });
       });
-      socket.on("data", (bytes) => packets.parse(bytes)).on("error", () => undefined);
+      socket.on("data", (bytes: Buffer) => packets.parse(bytes)).on("error", () => undefined);
     });
   }
 

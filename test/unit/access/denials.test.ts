@@ -1,5 +1,5 @@
 /** Tests which topics deny rules take away, against a plain statement of the rules. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { deliversTopic } from "../../../src/base/access/filters.ts";
 import { type AccessChange, ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
@@ -22,7 +22,7 @@ const nameOf = (...levels: string[]) =>
     .filter(isTopicFilter);
 const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
 const filters = fc.array(anyFilter, { maxLength: 6 });
-const TOPICS = [...new Set(fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 400 }))];
+const TOPICS = [...new Set(await fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 400 }))];
 const anyMatches = (all: string[], topic: string) => all.some((filter) => filterMatches(filter, topic));
 
 function readerOf(granted: string[], denied: string[]) {
@@ -33,7 +33,7 @@ function readerOf(granted: string[], denied: string[]) {
   return rulesOf(user("u"), ...changes).permissionsOf(loginOf("u"), "");
 }
 
-it("a subscription delivers exactly the topics that it asks for, that are granted and that are not denied", () => {
+it("a subscription delivers exactly the topics that it asks for, that are granted and that are not denied", async () => {
   const holds = (granted: string[], denied: string[], asked: string[]) => {
     const permissions = readerOf(granted, denied);
     const narrowed = asked.map((filter) => permissions.narrow({ filter, qos: 0 as const }));
@@ -50,10 +50,10 @@ it("a subscription delivers exactly the topics that it asks for, that are grante
     }
     return narrowed.every((it) => permissions.keeps(it) && permissions.narrow(it) === it);
   };
-  fc.assert(fc.property(filters, filters, filters, holds), { seed: 1, numRuns: 1_000 });
+  await fc.assert(fc.property(filters, filters, filters, holds), { seed: 1, numRuns: 1_000 });
 });
 
-it("a shared subscription is accepted, and an older subscription is kept, only if it reaches no denied topic", () => {
+it("a shared subscription is accepted, and an older subscription is kept, only if it reaches no denied topic", async () => {
   const holds = (before: string[], after: string[], filter: string) => {
     const [old, now] = [readerOf(["#", "$SYS/#"], before), readerOf(["#", "$SYS/#"], after)];
     const denied = TOPICS.filter((topic) => filterMatches(filter, topic) && anyMatches(after, topic));
@@ -63,7 +63,7 @@ it("a shared subscription is accepted, and an older subscription is kept, only i
       !(isShared && denied.length > 0) && !(isKept && denied.some((topic) => !anyMatches(before, topic)))
     );
   };
-  fc.assert(fc.property(filters, filters, anyFilter, holds), { seed: 1, numRuns: 1_000 });
+  await fc.assert(fc.property(filters, filters, anyFilter, holds), { seed: 1, numRuns: 1_000 });
 });
 
 it("subscribers share a queue only if the same topics are denied to them", () => {

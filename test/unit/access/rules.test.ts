@@ -1,5 +1,5 @@
 /** Tests what the access rules allow for a given set of users and grants. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { covers, expand, overlap } from "../../../src/base/access/filters.ts";
 import { type AccessChange, ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
@@ -22,8 +22,8 @@ const nameOf = (...levels: string[]) =>
     .filter(isTopicFilter);
 const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
 
-it("a filter narrowed to a user's grants matches exactly the topics that both the filter and a grant match", () => {
-  const topics = fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
+it("a filter narrowed to a user's grants matches exactly the topics that both the filter and a grant match", async () => {
+  const topics = await fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
   const holds = (granted: string[], filter: string) => {
     const narrowed = new FilterSet([new Permissions(granted, []).narrow({ filter, qos: 0 as const })]);
     return topics.every(
@@ -32,7 +32,7 @@ it("a filter narrowed to a user's grants matches exactly the topics that both th
         (filterMatches(filter, topic) && granted.some((it) => filterMatches(it, topic))),
     );
   };
-  fc.assert(fc.property(fc.array(anyFilter, { maxLength: 6 }), anyFilter, holds), {
+  await fc.assert(fc.property(fc.array(anyFilter, { maxLength: 6 }), anyFilter, holds), {
     seed: 1,
     numRuns: 2_000,
   });

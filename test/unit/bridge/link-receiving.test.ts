@@ -1,5 +1,5 @@
 /** Tests how a bridge decodes the packets that it receives. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.ts";
@@ -61,8 +61,8 @@ const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
     .map(buildMessageProperties),
 });
 
-it("any message survives encoding and decoding unchanged", () => {
-  fc.assert(
+it("any message survives encoding and decoding unchanged", async () => {
+  await fc.assert(
     fc.property(anyMessage, (message) => {
       const bytes = encodeClientPublish(message, 1, message.retain, true);
       expect(comparable(parsed(bytes))).toEqual({ ...comparable(message), packetId: 1, problem: "" });

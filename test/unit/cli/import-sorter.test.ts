@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { batchesOf } from "../../../src/cli/import/readings/batches.ts";
 import { FileLines } from "../../../src/cli/import/readings/file-lines.ts";
 import { type Entry, Sorter } from "../../../src/cli/import/readings/sorter.ts";
 
-it("the import's on-disk sorter orders readings by topic, time and line number", () => {
+it("the import's on-disk sorter orders readings by topic, time and line number", async () => {
   const values = fc.oneof(fc.integer(), fc.boolean(), fc.constant('é\n"'.repeat(1_000)));
   const tables = fc.array(fc.tuple(fc.nat(2), fc.nat(20), values), { maxLength: 100, size: "max" });
   const property = fc.property(tables, fc.nat(30_000), (rows, runBytes) => {
@@ -18,7 +18,7 @@ it("the import's on-disk sorter orders readings by topic, time and line number",
       sorter.close();
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 it("an import keeps all fields with the same timestamp in one batch", () => {

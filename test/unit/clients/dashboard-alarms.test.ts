@@ -1,5 +1,5 @@
 /** Tests how the dashboard reads and creates alarm rules. The results are checked with the node's own parser. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.ts";
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.ts";
@@ -50,12 +50,12 @@ it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1
   },
 );
 
-it("the node accepts every alarm rule name that the dashboard suggests", () => {
+it("the node accepts every alarm rule name that the dashboard suggests", async () => {
   expect(suggestRuleName({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe(
     "camara-fria-temp-c-high",
   );
   const text = fc.string({ unit: fc.constantFrom(..."aZ7é_-./+ <[房"), maxLength: 300, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (topic, field) => isConsumerName(suggestRuleName({ topic, field }, "below"))),
   );
 });

@@ -1,5 +1,5 @@
 /** Tests the dashboard's logic without a browser: URL routes, commands to copy, payload display, metrics and number formatting. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.ts";
 import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.ts";
@@ -112,8 +112,8 @@ describe("a displayed payload", () => {
   const shown = (payload: string | number[], lengthMax = 2_048) =>
     shownPayload(Buffer.from(payload), "formatted", lengthMax);
 
-  it("in JSON is indented as by JSON.stringify", () => {
-    fc.assert(
+  it("in JSON is indented as by JSON.stringify", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(shown(JSON.stringify(value), Infinity).text).toBe(JSON.stringify(value, null, 2));
       }),

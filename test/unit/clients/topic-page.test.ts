@@ -1,5 +1,5 @@
 /** Tests the logic of the dashboard's topic page: fields, payload diffs, permissions and history paging. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { overlaps } from "../../../clients/dashboard/src/permissions.ts";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.ts";
@@ -22,12 +22,12 @@ describe("the fields of a payload", () => {
     ]);
   });
 
-  it("are the leaves of any JSON document, each with a distinct path", () => {
+  it("are the leaves of any JSON document, each with a distinct path", async () => {
     const leaves = (value: unknown): string[] =>
       typeof value === "object" && value !== null && Object.keys(value).length > 0
         ? Object.values(value).flatMap(leaves)
         : [JSON.stringify(value)];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.jsonValue(), { minLength: 1 }), (value) => {
         expect([...flattenJsonFields(JSON.stringify(value, null, 1))!.values()]).toEqual(leaves(value));
       }),
@@ -97,9 +97,9 @@ describe("the diff of two payloads", () => {
     expect(changes("a", "b".repeat(300_000))).toBe("too large");
   });
 
-  it("accounts for every added and removed line", () => {
+  it("accounts for every added and removed line", async () => {
     const lines = fc.array(fc.constantFrom("a", "b", "c", ""), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(lines, lines, (old, now) => {
         const difference = differenceOf(old.join("\n"), now.join("\n"));
         const all = "changes" in difference ? difference.changes : [];
@@ -199,7 +199,7 @@ describe("the list of messages", () => {
       { minLength: 1, maxLength: 5 },
     );
     await fc.assert(
-      fc.asyncProperty(bursts, async (runs) => {
+      fc.property(bursts, async (runs) => {
         const history = new History();
         for (const [count, others] of runs) history.publish(count, others);
         const feed = new MessageList(history.read, "");

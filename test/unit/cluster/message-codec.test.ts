@@ -1,5 +1,5 @@
 /** Tests that Raft messages round-trip through their binary encoding, and that invalid input is rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.ts";
 import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.ts";
@@ -101,8 +101,8 @@ describe("Raft messages between peers", () => {
     else expect(error).toHaveProperty("code", code);
   });
 
-  test("decode to the message that was encoded", () => {
-    fc.assert(
+  test("decode to the message that was encoded", async () => {
+    await fc.assert(
       fc.property(message, (value) => {
         expect(plain(decodeRaftMessage(encodeRaftMessage(value)))).toEqual(plain(value));
       }),
@@ -110,8 +110,8 @@ describe("Raft messages between peers", () => {
     );
   });
 
-  test("are refused as malformed when truncated", () => {
-    fc.assert(
+  test("are refused as malformed when truncated", async () => {
+    await fc.assert(
       fc.property(message, fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (value, part) => {
         const bytes = encodeRaftMessage(value);
         const error = refusal(bytes.subarray(0, Math.floor(bytes.byteLength * part)));
@@ -122,9 +122,9 @@ describe("Raft messages between peers", () => {
     );
   });
 
-  test("with corrupted bytes either decode or fail with peer_frame, never with another error", () => {
+  test("with corrupted bytes either decode or fail with peer_frame, never with another error", async () => {
     const mutated = fc.tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { maxLength: 4 }));
-    fc.assert(
+    await fc.assert(
       fc.property(mutated, ([value, flips]) => {
         const bytes = encodeRaftMessage(value);
         for (const [at, flip] of flips) bytes[at % bytes.byteLength] = flip;

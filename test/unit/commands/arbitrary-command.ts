@@ -1,5 +1,5 @@
 /** Random commands and envelopes for property tests. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import { EnvelopeEncoder } from "../../../src/commands/encode.ts";
 import { ALARM_VERDICTS } from "../../../src/state-machine/alarms/commands.ts";

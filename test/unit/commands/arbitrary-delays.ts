@@ -1,5 +1,5 @@
 /** Generates recurring publishes (schedules), and the commands that fire them, for property tests. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Command, Schedule } from "../../../src/state-machine/command.ts";
 
 const whole = fc.maxSafeNat();

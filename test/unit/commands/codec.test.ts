@@ -1,6 +1,6 @@
 /** Tests that command envelopes round-trip, and that invalid bytes give one clear error. golden-envelopes.test.ts checks exact bytes. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.ts";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
@@ -20,9 +20,9 @@ const PROGRESS: SessionProgress = {
 };
 
 describe("encoding and decoding", () => {
-  it("round-trips any envelope", () => {
+  it("round-trips any envelope", async () => {
     const encoder = new EnvelopeEncoder(0);
-    fc.assert(
+    await fc.assert(
       fc.property(anyEnvelope, (envelope) => {
         const bytes = encodeEnvelope(envelope, encoder);
         expect(decodeEnvelope(bytes)).toEqual(envelope);
@@ -56,7 +56,7 @@ describe("encoding and decoding", () => {
     );
   });
 
-  it("never confuses an anonymous sender with that of an earlier envelope", () => {
+  it("never confuses an anonymous sender with that of an earlier envelope", async () => {
     const encoder = new EnvelopeEncoder(0);
     const identity = fc.constantFrom(
       OPEN_IDENTITY,
@@ -65,7 +65,7 @@ describe("encoding and decoding", () => {
       null,
     );
     const actor = fc.record({ revision: fc.constantFrom(0, 1, 128), identity }, { noNullPrototype: true });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(actor, { maxLength: 3 })), (batches) => {
         for (const actors of batches) {
           const envelope = envelopeOf(...actors.map((actor): Command => ({ kind: "tick", actor })));
@@ -256,17 +256,17 @@ describe("decoding unusual bytes", () => {
     expect(() => decodeEnvelope(bytes)).toThrow(/newer release/);
   });
 
-  it("returns an envelope or fails with invalid_command or command_version, for any input", () => {
+  it("returns an envelope or fails with invalid_command or command_version, for any input", async () => {
     const allowed = ["none", "invalid_command", "command_version"];
     const mutation = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         bytes[0] = NEWEST_CLUSTER_VERSION;
         expect(allowed).toContain(codeOf(bytes));
       }),
       { numRuns: 500 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyEnvelope, mutation, (envelope, changes) => {
         const bytes = encodeEnvelope(envelope);
         for (const [at, value] of changes) bytes[at % bytes.length] = value;
@@ -276,9 +276,9 @@ describe("decoding unusual bytes", () => {
     );
   });
 
-  it("either rejects corrupted bytes or returns an envelope that round-trips", () => {
+  it("either rejects corrupted bytes or returns an envelope that round-trips", async () => {
     const mutation = fc.tuple(fc.nat(), fc.nat(255));
-    fc.assert(
+    await fc.assert(
       fc.property(anyEnvelope, mutation, (envelope, [at, value]) => {
         const bytes = encodeEnvelope(envelope);
         bytes[at % bytes.length] = value;

@@ -1,5 +1,5 @@
 /** Tests the clock that timestamps log entries. It advances with the monotonic clock, and ignores wall clock jumps. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { boundsOf } from "../../../cluster/wall-clocks.ts";
 import type { ClockPoll } from "../../../common/log-time.ts";
@@ -313,8 +313,8 @@ const stroke: fc.Arbitrary<Stroke> = fc.oneof(
 ) as fc.Arbitrary<Stroke>;
 
 describe("the log time of three nodes, one of whose clocks jumps by an hour", () => {
-  it("never runs ahead of real time, and catches up once each node has been leader", () => {
-    fc.assert(
+  it("never runs ahead of real time, and catches up once each node has been leader", async () => {
+    await fc.assert(
       fc.property(at, fc.array(stroke, { minLength: 5, maxLength: 60 }), (faulty, strokes) => {
         const trio = new Trio();
         for (const one of strokes) {

@@ -1,7 +1,7 @@
 /**
  * Defines the tests that every Raft log store must pass. They run against the on-disk log and the in-memory one.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
 import {
   EMPTY_HARD_STATE,
@@ -300,7 +300,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
 
     it("behaves like a plain list under random appends, compactions, snapshots and reopens", async () => {
       await fc.assert(
-        fc.asyncProperty(fc.array(stepArbitrary, { minLength: 1, maxLength: 40 }), async (steps) => {
+        fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 40 }), async (steps) => {
           const place = await createPlace();
           try {
             await runAgainstModel(place, steps);

@@ -1,5 +1,5 @@
 /** Tests which fields of a message record an application's event stream passes on to browsers. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { publicRecords } from "../../../src/embed/streams/events.ts";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
@@ -18,7 +18,7 @@ it.each([
   expect(publicRecords(`data: ${HEAD}${field}}\n\ndata: ${HEAD}}\n\n`)).toBe(`data: ${HEAD}}\n\n`.repeat(2));
 });
 
-it("a record sent to a browser has exactly its public fields, whatever text they contain", () => {
+it("a record sent to a browser has exactly its public fields, whatever text they contain", async () => {
   const pieces = [',"expiresAt":1', ',"a":', '"', "\\", "}", ",", "\n", "\u2028", "é", "x"];
   const text = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(""));
   const pair = fc.oneof(
@@ -50,5 +50,5 @@ it("a record sent to a browser has exactly its public fields, whatever text they
     const lines = publicRecords(`${record}\n`.repeat(2), withPublisher).split("\n");
     expect(lines.map((line) => line && JSON.parse(line))).toEqual([expected, expected, ""]);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { fieldValueAt } from "../../../src/base/fields/scanner.ts";
 
@@ -29,9 +29,9 @@ it("JSON field extraction tolerates firmware quirks: a byte order mark, -inf and
   expect(at('\ufeff {"t":-inf,"\\u0069d":7}\0', "id")).toBe(idOf("7"));
 });
 
-it("JSON field extraction finds a field in any document, and never returns a wrong value from a truncated one", () => {
+it("JSON field extraction finds a field in any document, and never returns a wrong value from a truncated one", async () => {
   const id = fc.oneof(TEXT, fc.double({ noNaN: true, noDefaultInfinity: true }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), TEXT, id, fc.nat(), (other, key, value, number) => {
       const text = JSON.stringify(
         { other, list: [other, { [`${key}x`]: other, [key]: value }] },

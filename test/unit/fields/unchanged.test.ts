@@ -1,5 +1,5 @@
 /** Tests that the JSON field scanner, which finds many paths in one scan, gives the same results as release 1.0.0. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.ts";
 import { comparableOf, meets } from "../../../src/base/fields/field-value.ts";
@@ -101,15 +101,15 @@ function compare(names: readonly string[], payloads: readonly Uint8Array[]): num
   return nested;
 }
 
-it("the JSON field scanner gives the same results as release 1.0.0 for valid and damaged payloads", () => {
+it("the JSON field scanner gives the same results as release 1.0.0 for valid and damaged payloads", async () => {
   const numRuns = sample(200, 2_000);
   const names = fc.array(PATH, { minLength: 1, maxLength: 60, size: "max" });
   let nested = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(names, fc.array(PAYLOAD, { minLength: 20, maxLength: 20 }), (paths, payloads) => {
       nested += compare(paths, payloads);
     }),
-    { seed: 1, numRuns, unbiased: true },
+    { seed: 1, numRuns, plugins: [fc.unbiased()] },
   );
   expect(nested).toBeGreaterThan(numRuns);
 });

@@ -2,7 +2,7 @@
 
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
 import { limits } from "../../../src/base/limits/limits.ts";
@@ -47,9 +47,9 @@ function request(reader = newReader()): {
   };
 }
 
-it("a body is the concatenation of its chunks, and its memory is released at the end", () => {
+it("a body is the concatenation of its chunks, and its memory is released at the end", async () => {
   const size = fc.oneof(fc.integer({ min: 0, max: 20 }), fc.integer({ min: 16_000, max: 40_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(size, { maxLength: 12 }), (sizes) => {
       const pieces = sizes.map((length, index) => Buffer.alloc(length, index + 65));
       const pool = new BufferPool(BYTES_MAX);

@@ -2,7 +2,7 @@
 
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
@@ -52,9 +52,9 @@ it("a queued request is dropped on disconnect or timeout, and a failed request f
   expect(await turns.run("a", response(), async () => "done")).toBe("done");
 });
 
-it("a JSON response that is serialized in chunks equals the output of JSON.stringify", () => {
+it("a JSON response that is serialized in chunks equals the output of JSON.stringify", async () => {
   const long = Array(3).fill("😀\0".repeat(5_000));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.boolean(), (value, isLong) => {
       const answer = { missing: undefined, value, rows: isLong ? long : [undefined, Number.NaN] };
       const whole = new ResponseText().addJson(answer).whole();

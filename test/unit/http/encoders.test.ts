@@ -1,6 +1,6 @@
 /** Tests how a batch of messages is encoded in each HTTP stream format, including the chunked framing and the output buffer. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
 import { BatchBuffer, chunkOf, EMPTY_SHARED_BYTES } from "../../../src/protocols/http/stream/chunked.ts";
@@ -71,8 +71,8 @@ describe("a message's JSON envelope", () => {
     });
   });
 
-  it("preserves any text exactly, on one line", () => {
-    fc.assert(
+  it("preserves any text exactly, on one line", async () => {
+    await fc.assert(
       fc.property(anyText(), (text) => {
         const json = envelopeJson(stored(1, text), "e1", calendar);
         expect(JSON.parse(json).payload).toBe(text);
@@ -141,14 +141,14 @@ describe("an encoded batch", () => {
   });
 });
 
-it("a BatchBuffer grows to hold any sequence of writes, and is reusable after a reset", () => {
+it("a BatchBuffer grows to hold any sequence of writes, and is reusable after a reset", async () => {
   const writer = new BatchBuffer();
   const part = fc.oneof(
     fc.string({ unit: "binary-ascii", maxLength: 100 }).map((text) => ["ascii", text] as const),
     anyText(100).map((text) => ["utf8", text] as const),
     fc.uint8Array({ maxLength: 100_000 }).map((bytes) => ["bytes", bytes] as const),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 10 }), (parts) => {
       writer.reset();
       for (const [kind, value] of parts) {

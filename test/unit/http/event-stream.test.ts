@@ -1,6 +1,6 @@
 /** Tests the Server-Sent Events encoding by parsing its output with the eventsource-parser library. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BatchBuffer } from "../../../src/protocols/http/stream/chunked.ts";
 import {
@@ -63,8 +63,8 @@ describe("a payload as an event", () => {
     expect(payloadEvent("x", null)).toBe("data: x\n\n");
   });
 
-  it("parses back to the same text, with every line break as LF", () => {
-    fc.assert(
+  it("parses back to the same text, with every line break as LF", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom("a", "\r", "\n", ":", " ", "é", "𝄞", "\0") }), (text) => {
         const events = parsed(`${COMMENT}${payloadEvent(text)}`);
         expect(events).toEqual([{ id: "7-0-abcd", event: undefined, data: text.replace(/\r\n?/g, "\n") }]);
@@ -72,8 +72,8 @@ describe("a payload as an event", () => {
     );
   });
 
-  it("parses back to the same bytes, apart from line breaks in text", () => {
-    fc.assert(
+  it("parses back to the same bytes, apart from line breaks in text", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const [event] = parsed(payloadEvent(bytes));
         const text = Buffer.from(bytes).toString("utf8").replace(/\r\n?/g, "\n");
@@ -84,8 +84,8 @@ describe("a payload as an event", () => {
     );
   });
 
-  it("never merges with adjacent events", () => {
-    fc.assert(
+  it("never merges with adjacent events", async () => {
+    await fc.assert(
       fc.property(fc.array(anyText(), { maxLength: 8 }), (texts) => {
         const stream = texts.map((text, at) => payloadEvent(Buffer.from(text), `${at}`)).join("");
         expect(parsed(stream).map(({ id }) => id)).toEqual(texts.map((_text, at) => `${at}`));

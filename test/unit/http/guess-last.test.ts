@@ -1,5 +1,5 @@
 /** Tests `guessLast`, which finds a topic's last N messages quickly by estimating how far apart they are in the store. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { guessLast } from "../../../src/protocols/http/history/guess-last.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
@@ -36,12 +36,12 @@ it("the quick search for a topic's last N messages returns exactly those message
   const runs = fc.array(fc.tuple(fc.nat(150), fc.constantFrom(1, 2, 3, 50, 20_000)), { maxLength: 6 });
   const outcomes = new Set<boolean>();
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       runs,
       fc.integer({ min: 100, max: 200 }),
       fc.constantFrom(60, 2_000),
-      async (...asked) => {
-        const { found, expected } = await guessed(...asked);
+      async (chosen, last, pageMax) => {
+        const { found, expected } = await guessed(chosen, last, pageMax);
         outcomes.add(found === undefined);
         if (found !== undefined) expect(found).toEqual(expected);
       },

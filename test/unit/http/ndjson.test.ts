@@ -1,5 +1,5 @@
 /** Tests splitting NDJSON request bodies, and encoding NDJSON notices. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { deletedLine, gapLine, splitLines } from "../../../src/protocols/http/message/ndjson.ts";
 
@@ -28,8 +28,8 @@ describe("splitting a body", () => {
     expect(lines("a\nb\nc", 2)).toBeNull();
   });
 
-  it("recovers any JSON documents joined by line breaks", () => {
-    fc.assert(
+  it("recovers any JSON documents joined by line breaks", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.json()), fc.constantFrom("\n", "\r\n", "\n\n"), (documents, end) => {
         expect(lines(documents.join(end), documents.length)).toEqual(documents);
       }),

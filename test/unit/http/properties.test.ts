@@ -1,6 +1,6 @@
 /** Tests how MQTT 5 properties are parsed from HTTP request headers, and written to JSON records and response headers. */
 import type { IncomingMessage } from "node:http";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.ts";
 import { isPrintable } from "../../../src/base/topic-names/topic-name.ts";
@@ -155,9 +155,9 @@ describe("a message's JSON record", () => {
 });
 
 describe("a response's property headers", () => {
-  it("reproduce the same properties when sent in a publish request", () => {
+  it("reproduce the same properties when sent in a publish request", async () => {
     const text = anyText(20).filter((it) => it.isWellFormed() && isPrintable(it));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 5 }),
         text.filter((it) => !/[+#]/.test(it)),
@@ -198,13 +198,13 @@ describe("a response's property headers", () => {
     });
   });
 
-  it("always include jangada-error, truncated at a character boundary if necessary", () => {
+  it("always include jangada-error, truncated at a character boundary if necessary", async () => {
     // A message with NUL in a property is rejected, so it is never stored.
     const withoutNul = anyText(20).filter((it) => !it.includes("\0"));
     const text = fc
       .tuple(withoutNul, fc.nat(2_000))
       .map(([it, times]) => it.toWellFormed().repeat(times).slice(0, 5_000).toWellFormed());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(text, { maxLength: 3 }), text, (others, error) => {
         const userProperties = [
           ...others.map((it) => ["stack", it] as const),

@@ -1,5 +1,5 @@
 /** Tests request parsing: content negotiation, the query, the topic in the path, and the publish target. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.ts";
 import { preferredType } from "../../../src/protocols/http/request/accept.ts";
@@ -100,8 +100,8 @@ describe("the topic in a path", () => {
     expect(topicSegment(url)).toBe(expected);
   });
 
-  it("round-trips any name encoded with encodeURIComponent", () => {
-    fc.assert(
+  it("round-trips any name encoded with encodeURIComponent", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (name) => {
         expect(topicSegment(`/topics/${encodeURIComponent(name)}/messages?x`)).toBe(name);
       }),
@@ -202,8 +202,8 @@ describe("a topic in both the path and the query", () => {
     return pathname.replaceAll(/\/+/g, "/");
   };
 
-  it("is taken from the query if a proxy has normalized the path", () => {
-    fc.assert(
+  it("is taken from the query if a proxy has normalized the path", async () => {
+    await fc.assert(
       fc.property(name, part, (topic, rest) => {
         const whole = `/topics/${encodeURIComponent(topic)}${rest}${query(topic)}`;
         expect(withTopicInPath(whole)).toBe(whole);

@@ -1,5 +1,5 @@
 /** Compares the topic tree, which is built from a sorted list, with a naive implementation. Also tests the caching of large selections. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.ts";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.ts";
@@ -41,7 +41,7 @@ it("the topic tree's rows match a naive implementation, at any offset and with a
   const few = fc.array(anyName, { maxLength: 8 });
   const all = fc.uniqueArray(anyName.filter(Boolean), { maxLength: 40, size: "max" });
   await fc.assert(
-    fc.asyncProperty(all, few, few, fc.integer({ min: 1, max: 5 }), async (names, some, closed, limit) => {
+    fc.property(all, few, few, fc.integer({ min: 1, max: 5 }), async (names, some, closed, limit) => {
       const open = [...some, ...names.slice(0, 5)];
       const isOpen = (name: string): boolean =>
         !closed.includes(name) && open.some((one) => `${one}/`.startsWith(`${name}/`));

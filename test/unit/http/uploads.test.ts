@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
 import { BodyReader } from "../../../src/protocols/http/request/body.ts";
@@ -63,7 +63,7 @@ function setUp(freeBytes = () => Number.POSITIVE_INFINITY) {
   return { clock, pool, reader, outcomes, upload, fill };
 }
 
-it("uploads of any size and speed all finish within the pool, and leave nothing behind", () => {
+it("uploads of any size and speed all finish within the pool, and leave nothing behind", async () => {
   const client = fc.record({
     chunks: fc.integer({ min: 1, max: 48 }),
     user: fc.constantFrom("", "a", "b"),
@@ -71,7 +71,7 @@ it("uploads of any size and speed all finish within the pool, and leave nothing 
     startsAt: fc.nat(40),
     stepsPerChunk: fc.constantFrom(1, 1, 4, 20),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(client, { minLength: 10, maxLength: 40 }), (clients) => {
       const { clock, pool, outcomes, upload } = setUp();
       const uploads = clients.map(({ chunks, ...options }) => upload(chunks, { ...options, chunksMax: 48 }));

@@ -1,5 +1,5 @@
 /** Tests splitting a byte stream into MQTT packets. Chunk boundaries must not matter, and a rejected packet must not be buffered. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { Framer } from "../../../src/protocols/mqtt/packets/framer.ts";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.ts";
@@ -53,12 +53,12 @@ describe("complete packets", () => {
   });
 });
 
-it("the same packets are found however the byte stream is split into chunks", () => {
+it("the same packets are found however the byte stream is split into chunks", async () => {
   const packets = fc.array(fc.tuple(fc.integer({ min: 0x10, max: 255 }), fc.uint8Array({ maxLength: 300 })), {
     minLength: 1,
     maxLength: 12,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(packets, fc.array(fc.nat(4_000), { maxLength: 40 }), (contents, cuts) => {
       const bytes = Buffer.concat(contents.map(([first, body]) => packet(first, Buffer.from(body))));
       const log: Log = { headers: [], frames: [] };
@@ -82,12 +82,12 @@ it("a 1 MiB packet is reassembled from single bytes", () => {
 });
 
 describe("when only a packet's prefix is wanted", () => {
-  it("the prefix is passed on with the skipped byte count, and later packets are intact", () => {
+  it("the prefix is passed on with the skipped byte count, and later packets are intact", async () => {
     const packets = fc.array(fc.tuple(fc.uint8Array({ maxLength: 600 }), fc.option(fc.nat(300))), {
       minLength: 1,
       maxLength: 12,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(packets, fc.array(fc.nat(6_000), { maxLength: 40 }), (contents, cuts) => {
         const frames: [string, number][] = [];
         let headers = 0;
@@ -165,9 +165,9 @@ it("a stopped framer passes on no more packets, even from the current chunk", ()
 });
 
 describe("a framer paused between packets", () => {
-  it("yields the same packets, wherever it is paused and however the bytes are chunked", () => {
+  it("yields the same packets, wherever it is paused and however the bytes are chunked", async () => {
     const packets = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         packets,
         fc.array(fc.nat(4_000), { maxLength: 40 }),

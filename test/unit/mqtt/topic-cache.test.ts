@@ -1,5 +1,5 @@
 /** Tests that caching decoded topic names does not change any result. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.ts";
 import { TopicCache } from "../../../src/protocols/mqtt/packets/topic-cache.ts";
@@ -39,13 +39,13 @@ it("a cached topic name is unaffected by later changes to the source buffer", ()
   expect(cache.read(chunk, 0, 3)).toBe("c/b");
 });
 
-it("a filled topic name cache decodes any bytes the same way as an empty cache", () => {
+it("a filled topic name cache decodes any bytes the same way as an empty cache", async () => {
   const cache = new TopicCache();
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 6 }),
     fc.string().map((text) => new TextEncoder().encode(text)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (topic) => {
       expect(answer(cache, Buffer.from(topic))).toBe(answer(new TopicCache(), Buffer.from(topic)));
     }),

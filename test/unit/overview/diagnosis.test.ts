@@ -1,5 +1,5 @@
 /** Tests how the cluster's problems and fault tolerance are derived from each member's view of the cluster. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
 import { catchUpProblems, diagnose } from "../../../src/services/overview/health/diagnosis.ts";
 import { toleranceOf } from "../../../src/services/overview/members/tolerance.ts";
@@ -280,7 +280,7 @@ describe("the fault tolerance", () => {
     expect(toleranceOf(idsOf(count), viewsOf(count, faults)).summary).toBe(summary);
   });
 
-  it("is one less than the fewest failures that leave no member able to reach a majority", () => {
+  it("is one less than the fewest failures that leave no member able to reach a majority", async () => {
     const cases = fc.integer({ min: 1, max: 7 }).chain((count) => {
       const ids = idsOf(count);
       const pairs = ids.flatMap((one, at) => ids.slice(at + 1).map((other) => `${one}-${other}`));
@@ -299,6 +299,6 @@ describe("the fault tolerance", () => {
         needed: smallest === 1 ? ids.filter((id) => fatal.some((set) => set.join() === id)) : [],
       });
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    await fc.assert(property, { seed: 1, numRuns: 200 });
   });
 });

@@ -2,7 +2,7 @@
 
 import { Writable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.ts";
 import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.ts";
@@ -51,41 +51,36 @@ it("at the buffer memory limit, a stalled connection is closed before one that i
 it("a connection's send queue writes all its data in order before it ends, and then releases its memory", async () => {
   const source = Buffer.alloc(700_000, "abcdefghijk");
   const steps = fc.array(fc.constantFrom(0, 0, 10, 5_000, 70_000, 600_000), { maxLength: 8 });
-  const property = fc.asyncProperty(
-    steps,
-    fc.boolean(),
-    fc.boolean(),
-    async (sizes, isTight, isEncrypted) => {
-      const { budget, hold } = budgetOf(1e8);
-      const otherBytes = isTight ? 5e7 : 0;
-      hold("other", otherBytes);
-      const received: Buffer[] = [];
-      const stream = new Writable({
-        write(chunk, _encoding, done) {
-          if (received.push(chunk) % 3 === 0) done();
-          else setImmediate(done);
-        },
-      });
-      let isBlocked = false;
-      const onDrain = (): void => {
-        isBlocked = false;
-      };
-      const queue = new SendQueue({ stream, budget, account: hold("a", 0), isEncrypted, onDrain });
-      queue.open();
-      const sent = sizes.map((size, index) => source.subarray(index, index + size));
-      for (const bytes of sent) {
-        if (bytes.length === 0) await nextTurn();
-        else isBlocked = !queue.write(bytes);
-        if (isTight) expect(stream.writableLength).toBeLessThanOrEqual(32_768);
-      }
-      while (queue.backlogBytes > 0) await nextTurn();
-      await nextTurn();
-      expect(isBlocked).toBe(false);
-      queue.write(source);
-      await new Promise((resolve) => queue.whenFlushed(() => stream.end(resolve)));
-      expect(Buffer.concat(received).equals(Buffer.concat([...sent, source]))).toBe(true);
-      expect(budget.bytes).toBe(otherBytes);
-    },
-  );
+  const property = fc.property(steps, fc.boolean(), fc.boolean(), async (sizes, isTight, isEncrypted) => {
+    const { budget, hold } = budgetOf(1e8);
+    const otherBytes = isTight ? 5e7 : 0;
+    hold("other", otherBytes);
+    const received: Buffer[] = [];
+    const stream = new Writable({
+      write(chunk, _encoding, done) {
+        if (received.push(chunk) % 3 === 0) done();
+        else setImmediate(done);
+      },
+    });
+    let isBlocked = false;
+    const onDrain = (): void => {
+      isBlocked = false;
+    };
+    const queue = new SendQueue({ stream, budget, account: hold("a", 0), isEncrypted, onDrain });
+    queue.open();
+    const sent = sizes.map((size, index) => source.subarray(index, index + size));
+    for (const bytes of sent) {
+      if (bytes.length === 0) await nextTurn();
+      else isBlocked = !queue.write(bytes);
+      if (isTight) expect(stream.writableLength).toBeLessThanOrEqual(32_768);
+    }
+    while (queue.backlogBytes > 0) await nextTurn();
+    await nextTurn();
+    expect(isBlocked).toBe(false);
+    queue.write(source);
+    await new Promise((resolve) => queue.whenFlushed(() => stream.end(resolve)));
+    expect(Buffer.concat(received).equals(Buffer.concat([...sent, source]))).toBe(true);
+    expect(budget.bytes).toBe(otherBytes);
+  });
   await fc.assert(property, { seed: 1, numRuns: 60 });
 });

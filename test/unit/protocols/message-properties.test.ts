@@ -1,5 +1,5 @@
 /** Tests encoding and decoding a message's stored properties, and rejecting invalid ones. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { JangadaError } from "../../../src/base/errors.ts";
 import {
@@ -17,8 +17,8 @@ const properties = fc.record({
   userProperties: fc.array(fc.tuple(text, text), { maxLength: 4 }),
 });
 
-it("any properties survive encoding and decoding", () => {
-  fc.assert(
+it("any properties survive encoding and decoding", async () => {
+  await fc.assert(
     fc.property(properties, (given) => {
       expect(readMessageProperties(buildMessageProperties(given))).toEqual(given);
     }),

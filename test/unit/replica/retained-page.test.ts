@@ -1,5 +1,5 @@
 /** Tests that a page of retained messages shows one consistent state, although other work runs while it is collected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { MessageReader, type MessageReaderOptions } from "../../../src/replica/reading/message-reader.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
@@ -65,7 +65,7 @@ it("a page of retained messages is the same with and without concurrent changes"
   });
   const filters = ["a/#", "b", "c/+", "d"];
   await fc.assert(
-    fc.asyncProperty(changes, fc.array(changes), options, async (before, steps, options) => {
+    fc.property(changes, fc.array(changes), options, async (before, steps, options) => {
       const driver = started();
       driver.apply(...before);
       const calm = await read(driver, filters, () => undefined, options);

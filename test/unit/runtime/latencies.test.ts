@@ -1,4 +1,4 @@
-import { Histogram, Registry } from "prom-client";
+import { Histogram, Registry } from "@prometheus-io/client";
 import { expect, test } from "vitest";
 import { LATENCY_BUCKETS, Latencies } from "../../../src/base/runtime/latencies.ts";
 

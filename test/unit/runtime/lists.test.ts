@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { append, dropFirst, EMPTY } from "../../../common/lists.ts";
 
-it("a compact list behaves like an array, and all empty lists share one constant", () => {
+it("a compact list behaves like an array, and all empty lists share one constant", async () => {
   const steps = fc.array(fc.oneof(fc.constant("append"), fc.constant("append"), fc.nat(3)), {
     size: "medium",
   });
@@ -21,6 +21,6 @@ it("a compact list behaves like an array, and all empty lists share one constant
       expect(list === EMPTY).toBe(expected.length === 0);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 30 });
+  await fc.assert(property, { seed: 1, numRuns: 30 });
   expect(EMPTY).toEqual([]);
 });

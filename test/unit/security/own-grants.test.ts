@@ -1,5 +1,5 @@
 /** Tests the format of grants, which a token's claim and a login service's response share. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { OwnGrants } from "../../../src/base/access/model.ts";
 import { parseServiceIdentity } from "../../../src/services/security/service/response.ts";
@@ -65,10 +65,10 @@ describe.each(SOURCES)("the grants from %s", (_source, parse) => {
     expect(() => parse([...strings(255, 64), ...strings(1, 65)])).toThrow("more than 16384 bytes");
   });
 
-  it("give the same permissions as a string and as objects, whatever text is in the filter", () => {
+  it("give the same permissions as a string and as objects, whatever text is in the filter", async () => {
     const rights = fc.shuffledSubarray(["read", "write", "publisher"], { minLength: 1 });
     const text = fc.string({ unit: fc.constantFrom(":", ",", " ", "/", "é", "[", "write", "%u") });
-    fc.assert(
+    await fc.assert(
       fc.property(rights, text, (names, room) => {
         const filter = `rooms/${room}`;
         const objects = names.map((right) => ({ right, filter }));

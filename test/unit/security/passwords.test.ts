@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { LOCAL_IDENTITY } from "../../../src/base/access/model.ts";
 import { authenticationLimits } from "../../../src/base/limits/limits.ts";
@@ -75,7 +75,7 @@ describe("password hashes", () => {
       ["b", ""],
     );
     const steps = fc.array(fc.tuple(fc.constantFrom("a", "ab", ""), secrets, secrets), { size: "medium" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (attempts) => {
         const checker = new PasswordChecker({ digest: () => Promise.reject() }, new ManualClock());
         for (const [name, [right, hash], [given]] of attempts) {

@@ -1,5 +1,5 @@
 /** An identity provider on loopback: it serves a key set and signs tokens. */
-import { generateKeyPairSync, type KeyPairKeyObjectResult } from "node:crypto";
+import { generateKeyPairSync, type KeyObject } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -11,7 +11,11 @@ export interface SigningKey {
   sign(claims?: object): Promise<string>;
 }
 
-function signingKey(kid: string, alg: string, { publicKey, privateKey }: KeyPairKeyObjectResult): SigningKey {
+function signingKey(
+  kid: string,
+  alg: string,
+  { publicKey, privateKey }: Record<"publicKey" | "privateKey", KeyObject>,
+): SigningKey {
   return {
     jwk: { ...publicKey.export({ format: "jwk" }), kid, alg },
     sign: (claims) =>

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { zoneNamed } from "../../../src/config/zone.ts";
 import { Grid, monthsStep } from "../../../src/store/series/grid.ts";
@@ -41,10 +41,10 @@ it.each(CHANGES)(
   },
 );
 
-it("every time falls into exactly one time series step, and each default step lies within one step of the next size", () => {
+it("every time falls into exactly one time series step, and each default step lies within one step of the next size", async () => {
   const ladder = [1 / 6, 1 / 2, 1, 3, 6, 12, 24, 7 * 24, 28 * 24].map((hours) => hours * HOUR_MS);
   const times = fc.integer({ min: -20 * HOUR_MS, max: 30 * HOUR_MS });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...CHANGES), times, fc.nat(ladder.length - 2), ([zone, day], sinceMs, at) => {
       const [fine, coarse] = [at, at + 1].map((nth) => new Grid({ ms: ladder[nth]! }, localIn(zone))) as [
         Grid,

@@ -1,5 +1,5 @@
 /** Tests totals computed from meter readings. Each total must be correct, or come with a warning that the readings jumped. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { CONTEXT_CHANGES, Counter, type CounterPlan, EVENTS_MAX } from "../../../src/store/series/counter.ts";
 import { changesOf } from "../../../src/store/series/counter-changes.ts";
@@ -123,8 +123,8 @@ it("a counter counts all glitches, but lists only the latest ones", () => {
 
 it.each([5, 15, 60])(
   "a counter has the correct total for a year of daily solar yields, read every %d minutes",
-  (minutes) => {
-    const random = fc.sample(fc.noBias(fc.nat(1_000)), { seed: 1, numRuns: 9_973 });
+  async (minutes) => {
+    const random = await fc.sample(fc.noBias(fc.nat(1_000)), { seed: 1, numRuns: 9_973 });
     const share = (at: number): number => random[at % random.length]! / 1_000;
     for (const peak of [3, 50, 5_000]) {
       const values: number[] = [];
@@ -186,7 +186,7 @@ const options = fc.record({
   maxIncrease: fc.constantFrom(undefined, undefined, 1, 50),
 });
 
-it("a counter agrees with a model of the manual's rules, from single readings and from summaries", () => {
+it("a counter agrees with a model of the manual's rules, from single readings and from summaries", async () => {
   const seen = { skipped: 0, resets: 0, glitches: 0, rollovers: 0 };
   type Readings = readonly { timeMs: number; value: number }[];
   const run = (readings: Readings, given: CounterOptions, size: number) => {
@@ -229,11 +229,11 @@ it("a counter agrees with a model of the manual's rules, from single readings an
       ).length;
     },
   );
-  fc.assert(property, { numRuns: sample(600, 30_000) });
+  await fc.assert(property, { numRuns: sample(600, 30_000) });
   for (const figure of Object.values(seen)) expect(figure).toBeGreaterThan(10);
 });
 
-it("a counter gives the same total when its range is split at any reading", () => {
+it("a counter gives the same total when its range is split at any reading", async () => {
   const property = fc.property(meter, fc.nat(99), (values, split) => {
     const changes = [...values.keys()].filter((at) => at < split && values[at] !== values[at + 1]);
     const recent = values.map((value, at) => (at < (changes.at(-CONTEXT_CHANGES) ?? 0) ? GAP : value));
@@ -241,5 +241,5 @@ it("a counter gives the same total when its range is split at any reading", () =
     const after = count(recent, 1, { sinceMs: split, beforeMs: Infinity });
     expect(before.total + after.total).toBe(count(values, 1).total);
   });
-  fc.assert(property, { numRuns: 200, seed: 1 });
+  await fc.assert(property, { numRuns: 200, seed: 1 });
 });

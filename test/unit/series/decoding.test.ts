@@ -1,5 +1,5 @@
 /** Tests that the fast decoders for fields and timestamps give the same results as the general decoders. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { fromUnixTime, parseDeviceTime } from "../../../common/device-time.ts";
 import { FieldValue, meets } from "../../../src/base/fields/field-value.ts";
@@ -22,16 +22,16 @@ const text = fc.oneof(
   fc.nat(300).map((length) => "7".repeat(length)),
 );
 
-it("the fast field decoder matches the general one, also for malformed or truncated values", () => {
+it("the fast field decoder matches the general one, also for malformed or truncated values", async () => {
   const property = fc.property(text, fc.nat(1), (written, beyond) => {
     const bytes = Buffer.from(written);
     const expected = written.startsWith('"') ? stringOf(written.trim()) : written.trim();
     expect(new FieldValue(bytes, 0, bytes.length + beyond).text).toBe(expected);
   });
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });
 
-it("the parser of device timestamps handles every precision, decimal separator and offset format", () => {
+it("the parser of device timestamps handles every precision, decimal separator and offset format", async () => {
   const offsets = { "": 0, Z: 0, " utc": 0, "+02": 120, "-0330": -210, " +05:45": 345 };
   const precisions = fc.constantFrom([16, 60_000], [19, 1_000], [21, 100], [23, 1], [26, 1]);
   const times = fc.integer({ min: 2e11, max: 5e12 });
@@ -45,19 +45,19 @@ it("the parser of device timestamps handles every precision, decimal separator a
         expect(parseDeviceTime(written + offset)).toBe(timeMs - (timeMs % unitMs) - 60_000 * minutes);
     },
   );
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
-it("timePropertyIn finds the first jangada-time among any user properties", () => {
+it("timePropertyIn finds the first jangada-time among any user properties", async () => {
   const pairs = fc.array(fc.tuple(fc.constantFrom(TIME_PROPERTY, "jangada-timer", "jangada-tame"), text));
   const property = fc.property(pairs, fc.constantFrom(0, 1), (userProperties, payloadFormat) => {
     const bytes = buildMessageProperties({ ...EMPTY_PROPERTIES, payloadFormat, userProperties });
     expect(timePropertyIn(bytes)).toBe(userProperties.find(([name]) => name === TIME_PROPERTY)?.[1] ?? null);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
-it("a jangada-time that is read as a whole number gives the same time as its text", () => {
+it("a jangada-time that is read as a whole number gives the same time as its text", async () => {
   let wholes = 0;
   const digits = fc.string({ unit: fc.constantFrom(..."0111234567899."), maxLength: 17, size: "max" });
   const pairs = fc.array(fc.tuple(fc.constantFrom(TIME_PROPERTY, "jangada-tame"), digits), { maxLength: 2 });
@@ -71,7 +71,7 @@ it("a jangada-time that is read as a whole number gives the same time as its tex
     expect(number).toBe(Number(timePropertyIn(own) ?? Number.NaN));
     expect(fromUnixTime(number)).toBe(parseDeviceTime(timePropertyIn(own)!));
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
   expect(wholes).toBeGreaterThan(50);
 });
 
@@ -99,7 +99,7 @@ const FRAGMENTS = [
 const USUAL_LAYOUTS = ['{"a":#,"b":"$"}', '{"a":{"b":#,"a":[#,"$"]},"b":#e#}\0', "#", '"$"', '[#,{"a":#}]'];
 const PATHS = [[], ["a"], ["b"], ["a", "b"], ["a", "a", "1"], ["0"], ["1", "a"], ["1"]];
 
-it("the scanner that reuses layouts finds the same fields as the general one, also in malformed payloads", () => {
+it("the scanner that reuses layouts finds the same fields as the general one, also in malformed payloads", async () => {
   const edits = fc.array(fc.tuple(fc.nat(40), fc.nat(2), fc.constantFrom("", ...FRAGMENTS)), {
     maxLength: 3,
   });
@@ -138,7 +138,7 @@ it("the scanner that reuses layouts finds the same fields as the general one, al
       expect(found).toEqual(PATHS.map(new FieldScanner(PATHS).scan(payload)).map(describe));
     }
   });
-  fc.assert(property, { numRuns: sample(300, 50_000) });
+  await fc.assert(property, { numRuns: sample(300, 50_000) });
 });
 
 it("payloads that alternate between two layouts need the general scanner only once for each", () => {

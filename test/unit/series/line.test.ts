@@ -1,5 +1,5 @@
 /** Tests that every kind of time series equals a naive computation, both with and without the store's precomputed summaries. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
@@ -203,7 +203,7 @@ it("a time series is the same with and without precomputed summaries, and equals
   const seen = { points: 0, scanned: 0, compressedBytes: 0 };
   let estimates = 0;
   const lives = fc.array(round, { minLength: 5, maxLength: 5 });
-  const property = fc.asyncProperty(fc.constantFrom(...STARTS), lives, async (startMs, rounds) => {
+  const property = fc.property(fc.constantFrom(...STARTS), lives, async (startMs, rounds) => {
     const house = Object.assign(new House(), { nowMs: startMs });
     const home = await house.home.start();
     const meter = { value: 5_000 };
@@ -237,33 +237,28 @@ it("a repeated time series is the same from the cache, and through the RPCs of a
   let saved = 0;
   const lives = fc.array(round, { minLength: 5, maxLength: 5 });
   const setups = fc.record({ isEdge: fc.boolean(), hasSummaries: fc.boolean(), scans: fc.boolean() });
-  const property = fc.asyncProperty(
-    fc.constantFrom(...STARTS),
-    lives,
-    setups,
-    async (startMs, rounds, setup) => {
-      const house = Object.assign(new House(), { nowMs: startMs, scans: setup.scans });
-      const home = await house.home.start();
-      const meter = { value: 5_000 };
-      const cache = new SeriesCache(1e6);
-      for (const one of rounds) {
-        await home.write(messagesOf(house, meter, one));
-        if (setup.hasSummaries) await house.summarize();
-        for (const deed of one.deeds) await perform(house, deed, one.place);
-        for (const [nth, first] of rounds[0]!.asks.entries()) {
-          // Ask the first round's questions again, in part for another period or as another kind.
-          const { since, span, kind } = nth % 2 === 0 ? first : one.asks[nth]!;
-          const question = questionOf(startMs, { ...first, since, span, kind });
-          Object.assign(house, { cache: undefined, series: undefined });
-          const plain = await house.read(question, setup.hasSummaries);
-          saved += house.reads.messages + house.reads.scanned;
-          Object.assign(house, { cache, series: setup.isEdge ? edgeOf(home.store) : undefined });
-          expect(await house.read(question)).toEqual(plain);
-          saved -= house.reads.messages + house.reads.scanned;
-        }
+  const property = fc.property(fc.constantFrom(...STARTS), lives, setups, async (startMs, rounds, setup) => {
+    const house = Object.assign(new House(), { nowMs: startMs, scans: setup.scans });
+    const home = await house.home.start();
+    const meter = { value: 5_000 };
+    const cache = new SeriesCache(1e6);
+    for (const one of rounds) {
+      await home.write(messagesOf(house, meter, one));
+      if (setup.hasSummaries) await house.summarize();
+      for (const deed of one.deeds) await perform(house, deed, one.place);
+      for (const [nth, first] of rounds[0]!.asks.entries()) {
+        // Ask the first round's questions again, in part for another period or as another kind.
+        const { since, span, kind } = nth % 2 === 0 ? first : one.asks[nth]!;
+        const question = questionOf(startMs, { ...first, since, span, kind });
+        Object.assign(house, { cache: undefined, series: undefined });
+        const plain = await house.read(question, setup.hasSummaries);
+        saved += house.reads.messages + house.reads.scanned;
+        Object.assign(house, { cache, series: setup.isEdge ? edgeOf(home.store) : undefined });
+        expect(await house.read(question)).toEqual(plain);
+        saved -= house.reads.messages + house.reads.scanned;
       }
-    },
-  );
+    }
+  });
   await fc.assert(property, { numRuns: sample(8, 400), endOnFailure: true });
   expect(saved).toBeGreaterThan(500);
 });
@@ -287,7 +282,7 @@ const backlog = fc.record({
 
 it("buffered readings with local timestamps get the right time in the hour that repeats when the clocks go back", async () => {
   let exact = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.noBias(backlog),
     async ({ change, everyMs, gap, others, isPacked, stepMs, since }) => {
       const { zone, changeMs, shiftMs } = change;

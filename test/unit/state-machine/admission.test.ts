@@ -1,5 +1,5 @@
 /** Compares what commands store with their admission estimates. footprint.memory.test.ts compares counted memory with the heap. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { chargedBytesOf } from "../../../src/base/limits/limits.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
@@ -130,14 +130,14 @@ class Measured {
 describe("a command stores no more bytes than admission control estimated for it", () => {
   const seeds = Array.from({ length: sample(6, 200) }, (_, n) => n + 1);
 
-  it.each(seeds)("for random commands that maximise their storage (seed %i)", (seed) => {
+  it.each(seeds)("for random commands that maximise their storage (seed %i)", async (seed) => {
     const chance = new Chance(seed);
     const measured = new Measured(started({}, NEWEST_CLUSTER_VERSION));
     measured.driver.apply(RULES, put(measured.driver.machine, "bridge", { destination: "mqtt://localhost" }));
     const makers = Object.values(new Greedy(chance, measured.driver.machine).kinds).flatMap(
       (make) => make ?? [],
     );
-    const others = fc.sample(
+    const others = await fc.sample(
       anyCommand
         .filter(({ kind, actor }) => kind !== "adopt-behaviour" && actor === undefined)
         // Skip count-downtime. It makes delayed messages due, and their bytes would be counted against the next command.

@@ -1,6 +1,6 @@
 /** Tests the CPU cost of alarms with many rules and many topics. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.ts";
 import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.ts";
@@ -30,7 +30,7 @@ it("200 alarm rules with a 'where' condition read a payload less than twice as o
   expect(readsWith(200)).toBeLessThan(2 * readsWith(1));
 });
 
-it("many alarm rules together raise the same alarms, in the same order, as when each is tested alone", () => {
+it("many alarm rules together raise the same alarms, in the same order, as when each is tested alone", async () => {
   const value = fc.constantFrom(
     "1",
     "1.0",
@@ -45,7 +45,7 @@ it("many alarm rules together raise the same alarms, in the same order, as when 
   );
   const condition = fc.tuple(fc.constantFrom("a =", "b =", "a !="), value).map((parts) => parts.join(" "));
   const wheres = fc.array(fc.array(condition, { maxLength: 2 }), { minLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(wheres, wheres), value, value, (revisions, a, b) => {
       const driver = new Driver();
       driver.apply({ kind: "adopt-behaviour", clusterVersion: CORRECTIONS_SINCE });
@@ -88,9 +88,9 @@ it("widening a silence alarm's rule to ten times as many topics takes about ten 
   expect(comparisonsFor(2_000) / comparisonsFor(200)).toBeLessThan(11);
 });
 
-it("an alarm rule's queue of watched topics stays sorted when topics are added and removed in any order", () => {
+it("an alarm rule's queue of watched topics stays sorted when topics are added and removed in any order", async () => {
   const move = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(...PHASES, "waiting", "waiting"));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(move, { minLength: 40 }), (moves) => {
       const rule = new AlarmRule(0, "quiet", SILENCE);
       const watches = Array.from({ length: 10 }, (_, n) => new Watch(n, rule, `d/${n}`, ""));

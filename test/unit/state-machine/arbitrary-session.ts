@@ -3,7 +3,7 @@
  * says what a client does. Its session number and epoch come from a state machine that applies the history as it is
  * generated.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Command, Envelope, SubscriptionOptions } from "../../../src/state-machine/command.ts";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.ts";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.ts";

@@ -1,5 +1,5 @@
 /** Tests the mapping from log time to dates, after common kinds of wall-clock error. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.ts";
 import { Calendar } from "../../../src/state-machine/stream/calendar.ts";
@@ -113,11 +113,11 @@ it("after 4,200 restarts, the calendar's record stays bounded and its dates stay
   expect(new Set(node.errors)).toEqual(new Set([0]));
 });
 
-it("after any clock changes, dates are monotonic, map back to log time, and survive a reload", () => {
+it("after any clock changes, dates are monotonic, map back to log time, and survive a reload", async () => {
   const span = fc.constantFrom(1_000, MINUTE, HOUR, DAY, WEEK, YEAR);
   const wrong = fc.constantFrom(0, 0, 5_000, -5_000, HOUR, -HOUR, -WEEK, YEAR, -YEAR);
   const steps = fc.array(fc.tuple(fc.boolean(), span, wrong, span), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const node = new Computer().run(DAY);
       for (const [boots, downMs, wrongMs, runMs] of all)

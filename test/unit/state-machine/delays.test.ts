@@ -1,6 +1,6 @@
 /** Tests delayed publishes in the state machine, from cluster version 6. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   type AccessChange,
@@ -307,14 +307,14 @@ describe("the records of delayed messages", () => {
       );
   });
 
-  it("load into the same state, even if commands are applied while a checkpoint is being written", () => {
+  it("load into the same state, even if commands are applied while a checkpoint is being written", async () => {
     const key = fc.constantFrom("a", "b", "c", "d");
     const step = fc.oneof(
       fc.tuple(key, key, fc.nat(3)).map(([topic, name, n]) => delayOf(topic, name, { delayMs: 1_000 * n })),
       fc.tuple(key, key).map(([topic, name]) => cancel(topic, name)),
       fc.constantFrom("time", "slice"),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const driver = started();
         const records = new Map<string, Uint8Array>();

@@ -1,5 +1,5 @@
 /** Tests that the `DueTimes` queue returns due items in time order, after any additions, changes and removals. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DueTimes } from "../../../src/state-machine/due-times.ts";
 
@@ -41,9 +41,9 @@ describe("the queue of due times", () => {
     expect([due.nextMs(), drain(due, 99)]).toEqual([0, []]);
   });
 
-  it("returns the same items as sorting does, after any sequence of changes", () => {
+  it("returns the same items as sorting does, after any sequence of changes", async () => {
     const change = fc.record({ number: fc.nat(9), dueMs: fc.nat(20) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 60 }), fc.nat(20), (changes, nowMs) => {
         const due = new DueTimes<Item>();
         const items = Array.from({ length: 10 }, (_, number): Item => ({ number, dueMs: 0 }));

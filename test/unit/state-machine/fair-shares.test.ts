@@ -1,7 +1,7 @@
 /** Tests per-user accounting in the state machine, and which user's data is dropped at a limit. */
 
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { Machine } from "../../../src/state-machine/machine.ts";
@@ -106,7 +106,7 @@ it("wills, delayed messages, presences and client events are charged to the user
   expect([...driver.machine.holdings.all()]).toEqual([]);
 });
 
-it("a restart at any point changes no result, and the per-user totals match the state", () => {
+it("a restart at any point changes no result, and the per-user totals match the state", async () => {
   const makers: readonly ((user: string, n: number, machine: Machine) => Command)[] = [
     keyed,
     (user, n) => by(user, publish(`t${n}`, { retain: true, payload: new Uint8Array(300 * n) }, user)),
@@ -136,7 +136,7 @@ it("a restart at any point changes no result, and the per-user totals match the 
       const { user: _, items, topics, delayMemory, ...exact } = holdings.of(user);
       return exact;
     });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 60, maxLength: 90 }), (steps) => {
       const options = {
         idempotencyKeysMax: 4,

@@ -1,6 +1,6 @@
 /** Tests the table of features: what is derived from a command's declaration, and rules that the compiler cannot check. */
 import { readdirSync, readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { codeTable } from "../../../src/commands/code-table.ts";
 import { ACTOR } from "../../../src/commands/format.ts";
@@ -10,7 +10,7 @@ import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.ts";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
 import { Driver } from "./driver.ts";
 
-const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 2_000, seed: 1 });
+const COMMANDS: readonly Command[] = await fc.sample(anyCommand, { numRuns: 2_000, seed: 1 });
 
 /** The kinds of command that release 1.3.0 has. This list never grows. */
 const KINDS_OF_VERSION_11 = new Set(

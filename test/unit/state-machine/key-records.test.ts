@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { Machine } from "../../../src/state-machine/machine.ts";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.ts";
@@ -43,7 +43,7 @@ it.each(["u/00000001", "u/zz/00000001", "u//", "i/1"])(
   },
 );
 
-it("the idempotency table behaves like a plain list across random checkpoints and restarts", () => {
+it("the idempotency table behaves like a plain list across random checkpoints and restarts", async () => {
   const step = fc.record({
     user: fc.constantFrom("ana", "ana", "rui", "greedy"),
     topic: fc.constantFrom("a", "b", "c"),
@@ -73,7 +73,7 @@ it("the idempotency table behaves like a plain list across random checkpoints an
       if (action === "r") driver.restart();
     }
   });
-  fc.assert(property, { seed: 8, numRuns: 200 });
+  await fc.assert(property, { seed: 8, numRuns: 200 });
 });
 
 it("the state file does not grow when a slow user's idempotency keys outlive those of a busy user", async () => {

@@ -1,5 +1,5 @@
 /** Tests that readers of a wildcard filter find what plain matching finds, and visit little else. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { candidatesFor } from "../../../src/base/topic-names/filter-candidates.ts";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
@@ -81,7 +81,7 @@ function* fleetOf(devices: number): Iterable<string> {
 }
 
 describe("a search by wildcard filter", () => {
-  test("finds the same topics as plain matching while topics come and go", () => {
+  test("finds the same topics as plain matching while topics come and go", async () => {
     // These names make a walk of the tree expensive enough that it uses the index.
     const otherNames = Array.from({ length: 140 }, (_, n) => [`n${n}/a`, `a/n${n}/b`]).flat();
     const round = fc.record({
@@ -91,7 +91,7 @@ describe("a search by wildcard filter", () => {
       after: fc.option(name),
       limit: fc.constantFrom(1, 1_000),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(round, { minLength: 10, maxLength: 20 }), (rounds) => {
         const fleet = new Fleet(otherNames);
         const asked: string[][] = [];

@@ -2,7 +2,7 @@
  * Tests the state machine with random command sequences. Its results must match those of a naive model and of another
  * node, even if it is restarted at any point. A duplicate or out-of-order proposal must change nothing.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import type { Command, Envelope } from "../../../src/state-machine/command.ts";
@@ -99,8 +99,8 @@ function stored(records: Map<string, Uint8Array>): StateRecord[] {
 }
 
 describe("any history of topic commands", () => {
-  it("gives the same results and state as the naive model", () => {
-    fc.assert(
+  it("gives the same results and state as the naive model", async () => {
+    await fc.assert(
       fc.property(history, (envelopes) => {
         const machine = new Machine(CEILINGS);
         const naive = new NaiveMachine();
@@ -122,8 +122,8 @@ describe("any history of topic commands", () => {
     );
   });
 
-  it("gives the same results and state after a round trip through the codec", () => {
-    fc.assert(
+  it("gives the same results and state after a round trip through the codec", async () => {
+    await fc.assert(
       fc.property(history, (envelopes) => {
         const one = new Machine(CEILINGS);
         const other = new Machine(CEILINGS);
@@ -136,8 +136,8 @@ describe("any history of topic commands", () => {
     );
   });
 
-  it("gives the same results and state with restarts at any point", () => {
-    fc.assert(
+  it("gives the same results and state with restarts at any point", async () => {
+    await fc.assert(
       fc.property(
         history,
         fc.array(fc.constantFrom("go on", "checkpoint", "restart")),
@@ -164,8 +164,8 @@ describe("any history of topic commands", () => {
     );
   });
 
-  it("is unaffected by duplicate or out-of-order proposals", () => {
-    fc.assert(
+  it("is unaffected by duplicate or out-of-order proposals", async () => {
+    await fc.assert(
       fc.property(history, fc.array(fc.integer({ min: -30, max: 30 })), (envelopes, detours) => {
         const straight = new Machine(CEILINGS);
         const disturbed = new Machine(CEILINGS);

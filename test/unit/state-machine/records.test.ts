@@ -1,6 +1,6 @@
 /** Tests the state's stored records: released formats keep their bytes, each change is written once, and damage stops the node. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
 import {
@@ -281,9 +281,9 @@ describe("damaged records", () => {
     expect(codeOf(records)).toBe("store_corrupt");
   });
 
-  it("either load or fail with store_corrupt or store_version, whichever byte is changed", () => {
+  it("either load or fail with store_corrupt or store_version, whichever byte is changed", async () => {
     const allowed = ["none", "store_corrupt", "store_version"];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...keys), fc.nat(), fc.nat(255), (key, at, byte) => {
         const records = changed(key, (value) => value.fill(byte, at % value.length, (at % value.length) + 1));
         expect(allowed).toContain(codeOf(records));

@@ -1,6 +1,6 @@
 /** Tests schedules in the state machine, from cluster version 7. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import type { Command, DelayCommand } from "../../../src/state-machine/command.ts";
@@ -158,7 +158,7 @@ it("registering a schedule again with a different start does not repeat a publis
   expect([at(driver, 1_100, cron(1_000, 5)), dueOf(driver)]).toEqual([[], [2_000]]);
 });
 
-it("the records of schedules load into the same state, even if commands are applied while a checkpoint is being written", () => {
+it("the records of schedules load into the same state, even if commands are applied while a checkpoint is being written", async () => {
   const command = fc
     .tuple(
       fc.constantFrom<Command>(EVERY, cron(1_000), delayOf("t", "k"), CANCEL),
@@ -166,7 +166,7 @@ it("the records of schedules load into the same state, even if commands are appl
     )
     .map(([one, key]) => ({ ...one, key }));
   const steps = fc.array(fc.oneof(command, fc.constantFrom("time", "slice")), { maxLength: 60, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const driver = started();
       const records = new Map<string, Uint8Array>();

@@ -3,7 +3,7 @@
  * from a queue of its own. This must hold on every node, and after a restart at any point.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
@@ -95,8 +95,8 @@ function plainNaive(sessions: NaiveSessions, session: NaiveSession): object {
 }
 
 describe("any history of clients", () => {
-  it("gives the same results and deliveries as a model with a queue per session", () => {
-    fc.assert(
+  it("gives the same results and deliveries as a model with a queue per session", async () => {
+    await fc.assert(
       fc.property(history, (envelopes) => {
         const machine = new Machine(CEILINGS);
         const naive = new NaiveMachine();
@@ -129,9 +129,9 @@ describe("any history of clients", () => {
     );
   });
 
-  it("gives the same state after a round trip through the codec, and with restarts at any point", () => {
+  it("gives the same state after a round trip through the codec, and with restarts at any point", async () => {
     const fates = fc.array(fc.constantFrom("go on", "checkpoint", "restart"));
-    fc.assert(
+    await fc.assert(
       fc.property(history, fates, (envelopes, chosen) => {
         const steady = new Machine(CEILINGS);
         const records = new Map<string, Uint8Array>();

@@ -3,7 +3,7 @@
  * assign messages exactly like a node that kept running, so the choice may depend only on the stored state.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { sharedCounts } from "../../support/counts.ts";
@@ -99,8 +99,8 @@ function commandsOf(op: Op, { machine }: Driver): readonly Command[] {
 }
 
 describe("a node that is restarted now and then", () => {
-  it("assigns the same shared messages as one that keeps running, and eventually assigns them all", () => {
-    fc.assert(
+  it("assigns the same shared messages as one that keeps running, and eventually assigns them all", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 3 }),
         fc.array(anyEntry, { maxLength: 60, size: "max" }),

@@ -6,7 +6,7 @@
  * - A restarted state machine behaves like one that kept running.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.ts";
 import type { Applied, SharedItem } from "../../../src/state-machine/effects.ts";
@@ -257,8 +257,8 @@ class World {
 }
 
 describe("shared subscriptions", () => {
-  it("assign each message to one member at a time and account for all, under random actions and restarts", () => {
-    fc.assert(
+  it("assign each message to one member at a time and account for all, under random actions and restarts", async () => {
+    await fc.assert(
       fc.property(fc.array(anyOp, { minLength: 1, maxLength: 60, size: "max" }), (ops) => {
         const world = new World();
         for (const op of ops) {

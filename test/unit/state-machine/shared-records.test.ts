@@ -1,6 +1,6 @@
 /** Tests the records of shared subscriptions: version 2 keeps its bytes, and damage stops the node. Backlog chunks are records too. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.ts";
@@ -119,9 +119,9 @@ describe("damaged records of shared subscriptions", () => {
     expect(codeOf(item(99))).toBe("store_corrupt");
   });
 
-  it("either load or fail with store_corrupt or store_version, whichever byte is changed", () => {
+  it("either load or fail with store_corrupt or store_version, whichever byte is changed", async () => {
     const allowed = ["none", "store_corrupt", "store_version"];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...keys), fc.nat(), fc.nat(255), (key, at, byte) => {
         const records = changed(key, (value) => value.fill(byte, at % value.length, (at % value.length) + 1));
         expect(allowed).toContain(codeOf(records));
@@ -140,8 +140,8 @@ describe("the backlog of a shared subscription", () => {
     back: fc.array(fc.nat(299), { maxLength: 250 }),
   });
 
-  it("stays in position order when messages are put back, in memory and in its records", () => {
-    fc.assert(
+  it("stays in position order when messages are put back, in memory and in its records", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12, size: "max" }), (steps) => {
         const backlog = new SharedBacklog();
         const records = new Map<string, Uint8Array>();

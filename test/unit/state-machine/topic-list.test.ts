@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.ts";
@@ -59,10 +59,10 @@ describe("listing topics", () => {
     expect(list.page("", null, 10)).toEqual([]);
   });
 
-  it("equals the sorted names after any sequence of creations and deletions", () => {
+  it("equals the sorted names after any sequence of creations and deletions", async () => {
     const name = fc.constantFrom("a", "a/b", "ab", "b", "b/a", "c");
     const step = fc.record({ name, isRemoved: fc.boolean(), isListed: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), fc.constantFrom("", "a", "b/"), fc.option(name), (steps, prefix, after) => {
         const machine = new Driver();
         const alive = new Set<string>();

@@ -1,5 +1,5 @@
 /** Tests that the topic tree finds the same names as `filterMatches`, after any additions and removals. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
 import { TopicTree } from "../../../src/state-machine/topics/topic-tree.ts";
@@ -14,9 +14,9 @@ const filter = fc
   .map((levels) => levels.join("/"))
   .filter(isTopicFilter);
 
-it("the topic tree finds the same topics as testing each name against the filters", () => {
+it("the topic tree finds the same topics as testing each name against the filters", async () => {
   const change = fc.record({ name, isAdded: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(change, { maxLength: 40 }),
       fc.array(filter, { maxLength: 5 }),

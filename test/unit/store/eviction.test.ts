@@ -1,6 +1,6 @@
 /** Tests which topics lose messages when the node's byte limit or a rule's disk quota is full (docs/storage/retention.md, "Eviction"). */
 import { createCipheriv } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/retention-store.ts";
 import { SimulatedDisk } from "../../support/simulated-disk.ts";
@@ -136,7 +136,7 @@ it("a full disk quota evicts exactly the messages that the manual's eviction rul
   });
   const messages = fc.array(message, { minLength: 100, maxLength: 100 });
   const capacities = fc.integer({ min: 5_000, max: 60_000 });
-  const property = fc.asyncProperty(messages, capacities, async (all, capacity) => {
+  const property = fc.property(messages, capacities, async (all, capacity) => {
     const { store, publish } = await started(8_000);
     const kept = new Set<{ id: number; position: number; size: number }>();
     const total = (list = [...kept]) => list.reduce((sum, { size }) => sum + size, 0);

@@ -1,5 +1,5 @@
 /** Tests `startOfHistory` on real segments: its results compared with a naive model, and its disk reads as the store grows. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.ts";
 import { GROUP_HEADER_BYTES } from "../../../src/store/messages/format/block.ts";
@@ -55,7 +55,7 @@ const question = fc.record({
 });
 
 test("reading from the position that startOfHistory finds returns the same history as a full scan", async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(step, { minLength: 4, maxLength: 25, size: "max" }),
     fc.array(question, { minLength: 12, maxLength: 12 }),
     fc.constantFrom(0, 5_000, 1e9),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { bodyBytes, type StoredMessage } from "../../../src/state-machine/message.ts";
 import {
@@ -28,9 +28,9 @@ function messageAt(position: number, payloadBytes: number): StoredMessage {
 const asText = ({ payload, properties, ...rest }: StoredMessage) =>
   JSON.stringify([rest, ...[payload, properties].map((bytes) => Buffer.from(bytes).toString("base64"))]);
 
-it("the cache of recent messages returns each one unchanged, and a returned message stays valid after eviction", () => {
+it("the cache of recent messages returns each one unchanged, and a returned message stays valid after eviction", async () => {
   const run = fc.record({ count: fc.integer({ min: 1, max: 1_200 }), bytes: fc.constantFrom(...SIZES) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 12 }), fc.constantFrom(0, 50_000, 400_000), (runs, bytesMax) => {
       const recent = new RecentMessages(bytesMax, 2 ** 40);
       const [given, read]: [StoredMessage[], StoredMessage[]] = [[], []];

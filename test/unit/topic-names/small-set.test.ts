@@ -1,11 +1,11 @@
 /** Compares `SmallSet` with a `Set`, including deletions during iteration. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { SmallSet } from "../../../src/base/topic-names/small-set.ts";
 
-test("after any adds and deletes, a SmallSet has the same values and order as a Set", () => {
+test("after any adds and deletes, a SmallSet has the same values and order as a Set", async () => {
   const step = fc.record({ value: fc.nat(4), remove: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const small = new SmallSet<number>();
       const set = new Set<number>();
@@ -21,9 +21,9 @@ test("after any adds and deletes, a SmallSet has the same values and order as a 
   );
 });
 
-test("iterating over a SmallSet skips a value that is deleted meanwhile, and visits all others", () => {
+test("iterating over a SmallSet skips a value that is deleted meanwhile, and visits all others", async () => {
   const step = fc.record({ at: fc.nat(5), value: fc.nat(5) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.nat(5)), fc.array(step), (values, removals) => {
       const small = new SmallSet<number>();
       for (const value of values) small.add(value);

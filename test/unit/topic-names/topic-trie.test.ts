@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.ts";
@@ -13,9 +13,9 @@ const filter = fc
   .map(([levels, rest]) => [...levels, ...(rest ? ["#"] : [])].join("/"));
 
 describe("the trie returns the same matches as a scan of all filters", () => {
-  test("after any additions and removals", () => {
+  test("after any additions and removals", async () => {
     const step = fc.record({ filter, value: fc.nat(7), remove: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.array(name, { maxLength: 10 }), (steps, names) => {
         const trie = new TopicTrie<number>();
         const pairs = new Map<string, { filter: string; value: number }>();
@@ -84,8 +84,8 @@ describe("the trie returns the same matches as a scan of all filters", () => {
     expect(trie.isEmpty).toBe(true);
   });
 
-  test("and filterMatches, the scan's matcher, agrees with a level-by-level reference", () => {
-    fc.assert(
+  test("and filterMatches, the scan's matcher, agrees with a level-by-level reference", async () => {
+    await fc.assert(
       fc.property(filter, name, (filter, name) => {
         expect(filterMatches(filter, name)).toBe(matchesByLevels(filter.split("/"), name.split("/")));
       }),

@@ -1,6 +1,6 @@
 /** Tests `FilterSet`: the key that identifies a set of filters, topic matching, and how the options of several filters combine. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import { type Filter, FilterSet } from "../../../src/topics/filter-set.ts";
@@ -165,7 +165,7 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4)", () => {
   });
 });
 
-test("a large filter set finds the same filters as testing each one, in the same order", () => {
+test("a large filter set finds the same filters as testing each one, in the same order", async () => {
   const joined = (levels: string[]) =>
     fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((it) => it.join("/"));
   const filter = fc
@@ -175,7 +175,7 @@ test("a large filter set finds the same filters as testing each one, in the same
     filter,
     within: fc.option(fc.array(filter, { maxLength: 2 }), { nil: undefined, freq: 2 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(one, { minLength: 30, maxLength: 60 }), joined(["a", "b", "$c"]), (all, topic) => {
       const large = new FilterSet(all.map((it, at) => ({ ...it, qos: 0, subscriptionId: at + 1 })));
       const ids = large.asked

@@ -1,5 +1,5 @@
 /** Tests latest-value delivery: what a subscriber gets, when it gets it, and how much work that takes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import type { SubscribeRequest } from "../../../src/topics/subscriber.ts";
@@ -207,7 +207,7 @@ const STEP = fc.record({
 });
 
 it("a latest-value subscriber ends with the same values as an ordinary one, despite reconnects, retention and deletions", async () => {
-  const property = fc.asyncProperty(fc.array(STEP, { maxLength: 60, size: "max" }), async (steps) => {
+  const property = fc.property(fc.array(STEP, { maxLength: 60, size: "max" }), async (steps) => {
     const bench = new Bench({
       catchUpPageMessagesMax: 3,
       catchUpPageBytesMax: 6,

@@ -1,5 +1,5 @@
 /** Tests that the sorted index of topic names finds the same matches as a scan of all names, with few comparisons. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.ts";
 import { TopicOrder } from "../../../src/topics/topic-order.ts";
@@ -15,8 +15,8 @@ const filter = fc
 const inOrder = (names: Iterable<string>): string[] => [...names].sort();
 
 describe("the sorted index of topic names", () => {
-  test("finds a filter's matches after any additions and removals", () => {
-    fc.assert(
+  test("finds a filter's matches after any additions and removals", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(name, fc.boolean()), { maxLength: 60 }),
         fc.array(filter, { minLength: 1, maxLength: 8 }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import {
@@ -99,7 +99,7 @@ it("a repeated idempotency key returns the first result without checking conditi
   expect(outcomes(keyed(SEVERAL, "other"))).toBe("idempotency_conflict");
 });
 
-it("a transaction that hits any limit applies none of its writes", () => {
+it("a transaction that hits any limit applies none of its writes", async () => {
   const topic = fc.constantFrom(..."aabbccdde#");
   const write = fc.oneof(
     {
@@ -111,7 +111,7 @@ it("a transaction that hits any limit applies none of its writes", () => {
     fc.tuple(topic, fc.constantFrom("k", "l")).map(([it, key]) => later(it, key)),
   );
   const seen = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(write, { maxLength: 4 }), { minLength: 10 }), (transactions) => {
       const ceilings = { topicsMax: 4, retainedMessagesMax: 3, retainedBytesMax: 10, delayedMessagesMax: 3 };
       const [whole, single] = [setUp(ceilings), setUp()];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { JsonFault, mergePatch, readPatch } from "../../../src/state-machine/transactions/merge-patch.ts";
 
@@ -32,8 +32,8 @@ const json = fc
   .tuple(value, fc.constantFrom("", " ", "\r\t"))
   .map(([it, space]) => JSON.stringify(it, null, space));
 
-it("a merge patch gives the same result as the algorithm of RFC 7396", () => {
-  fc.assert(
+it("a merge patch gives the same result as the algorithm of RFC 7396", async () => {
+  await fc.assert(
     fc.property(json, json, (document, patch) => {
       expect(JSON.parse(merge(document, patch))).toEqual(naive(JSON.parse(document), JSON.parse(patch)));
     }),
@@ -41,7 +41,7 @@ it("a merge patch gives the same result as the algorithm of RFC 7396", () => {
   );
 });
 
-it("a merge patch accepts exactly the texts that JSON.parse accepts", () => {
+it("a merge patch accepts exactly the texts that JSON.parse accepts", async () => {
   const faultOf = (read: () => unknown): unknown => {
     try {
       return void read();
@@ -49,7 +49,7 @@ it("a merge patch accepts exactly the texts that JSON.parse accepts", () => {
       return error;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       json,
       fc.nat(),

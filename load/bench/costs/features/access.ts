@@ -1,5 +1,5 @@
 /** The rows for users, permissions and logins. The first of them turns authentication on. */
-import * as crypto from "node:crypto";
+import { type Argon2Algorithm, argon2, randomBytes } from "node:crypto";
 import { promisify } from "node:util";
 import { SignJWT } from "jose";
 import type * as Wire from "../../../../clients/js/src/wire.ts";
@@ -10,7 +10,7 @@ import type { Feature, Setup, Size } from "../feature.ts";
 const USERS: Size = [200, "users"];
 const GRANTS: Size = [100, "grants of the user"];
 const PAGE = 100;
-const ISSUER_SECRET = crypto.randomBytes(32);
+const ISSUER_SECRET = randomBytes(32);
 
 /** The users of each node, which have generated passwords. */
 const usersOf = new WeakMap<Context["host"], Account[]>();
@@ -60,17 +60,19 @@ const firstLogin =
     };
   };
 
-/** Verifies a hash that the node has stored, with `crypto.argon2` of Node 24.7 or newer. */
+/** Verifies a hash that the node has stored, with `crypto.argon2`. */
 async function ownArgon2(c: Context): Promise<() => Promise<boolean>> {
   const { name, password } = await addUser(c, c.id(), `chosen ${c.id()}`);
   const { users } = await c.ask<Wire.AccessDocument>("GET", "/access?withHashes=true");
   const [, algorithm, , costs = "", salt = "", digest = ""] =
     `${users.find((user) => user.name === name)?.passwordHash}`.split("$");
-  const [memory, passes, parallelism] = costs.split(",").map((cost) => Number(cost.slice("m=".length)));
+  const [memory = 0, passes = 0, parallelism = 0] = costs
+    .split(",")
+    .map((cost) => Number(cost.slice("m=".length)));
   const [nonce, tag] = [Buffer.from(salt, "base64"), Buffer.from(digest, "base64")];
   const parameters = { message: password, nonce, memory, passes, parallelism, tagLength: tag.length };
-  const hash = promisify(Reflect.get(crypto, "argon2"));
-  return async () => tag.equals(await hash(algorithm, parameters));
+  const hash = promisify(argon2);
+  return async () => tag.equals(await hash(algorithm as Argon2Algorithm, parameters));
 }
 
 async function addIssuer(c: Context): Promise<void> {

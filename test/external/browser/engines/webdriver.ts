@@ -56,7 +56,7 @@ type Answer = readonly [kind: 1, id: number, error: { readonly message: string }
 /** Parses Marionette frames. Each is the payload's length in bytes, a colon, and a JSON payload. */
 function onFrames(socket: Socket, take: (frame: Frame) => void): void {
   let received = Buffer.alloc(0);
-  socket.on("data", (part) => {
+  socket.on("data", (part: Buffer) => {
     received = Buffer.concat([received, part]);
     for (;;) {
       const start = received.indexOf(":") + 1;

@@ -1,5 +1,5 @@
 /** Compares the entry index and the cache of recent entries with plain arrays. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { EntryIndex } from "../../../../cluster/log/entry-index.ts";
 import { RecentEntries } from "../../../../cluster/log/recent-entries.ts";
@@ -18,8 +18,8 @@ const steps = fc.array(
 );
 
 describe("the entry index", () => {
-  it("matches a plain array across its chunk boundaries", () => {
-    fc.assert(
+  it("matches a plain array across its chunk boundaries", async () => {
+    await fc.assert(
       fc.property(fc.nat(2 ** 40), steps, (origin, script: readonly Step[]) => {
         const index = new EntryIndex(origin);
         let first = origin;
@@ -70,8 +70,8 @@ describe("the entry index", () => {
 });
 
 describe("the cache of recent entries", () => {
-  it("holds consecutive entries up to the newest, within its byte limit", () => {
-    fc.assert(
+  it("holds consecutive entries up to the newest, within its byte limit", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(600), { maxLength: 60 }), fc.nat(5000), (sizes, bytesMax) => {
         const recent = new RecentEntries(bytesMax);
         sizes.forEach((bytes, nth) => {

@@ -1,5 +1,5 @@
 /** Tests that log frames round-trip, and that modified frames and frames of another segment are rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RaftEntry } from "../../../../cluster/base/types.ts";
 import {
@@ -62,8 +62,8 @@ const recordArbitrary: fc.Arbitrary<LogRecord> = fc
   }));
 
 describe("a frame", () => {
-  it("decodes to the record that was encoded", () => {
-    fc.assert(
+  it("decodes to the record that was encoded", async () => {
+    await fc.assert(
       fc.property(recordArbitrary, index, fc.nat(0xffffffff), (record, sequence, seed) => {
         const frame = encoded(record, sequence, seed);
         expect(frame.byteLength % 8).toBe(0);
@@ -115,8 +115,8 @@ describe("a frame", () => {
 });
 
 describe("a frame's body", () => {
-  it("is rejected when its contents do not match its length, regardless of the checksum", () => {
-    fc.assert(
+  it("is rejected when its contents do not match its length, regardless of the checksum", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const record = readRecord(Buffer.from(bytes));
         if (record !== null) expect(record.entries(0, record.count)).toHaveLength(record.count);

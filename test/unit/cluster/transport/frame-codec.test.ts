@@ -1,6 +1,6 @@
 /** Tests that peer frames round-trip however the stream is split, and that invalid input is rejected. */
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClusterError } from "../../../../cluster/base/errors.ts";
 import type { PeerMessage, SnapshotMeta } from "../../../../cluster/base/types.ts";
@@ -152,9 +152,9 @@ const anyFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
 );
 
 describe("frames between peers", () => {
-  test("round-trip wherever the stream is split", () => {
+  test("round-trip wherever the stream is split", async () => {
     const cuts = fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyFrame, { minLength: 1, maxLength: 5 }), cuts, (frames, sizes) => {
         const stream = Buffer.concat(frames.map(bytesOf));
         const chunks: Buffer[] = [];

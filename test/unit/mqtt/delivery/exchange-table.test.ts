@@ -1,5 +1,5 @@
 /** Compares the table of in-flight QoS 1 and 2 messages with a plain `Map`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
@@ -15,8 +15,8 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("remove" as const), id }),
 );
 
-it("the table of in-flight messages matches a simple model after any sequence of operations", () => {
-  fc.assert(
+it("the table of in-flight messages matches a simple model after any sequence of operations", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const exchanges = new ExchangeTable(10, new ManualClock());
       const model = new Map<number, { position: number; source: number; stage: Stage; bytes: number }>();

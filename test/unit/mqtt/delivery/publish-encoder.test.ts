@@ -1,5 +1,5 @@
 /** Tests how batches of messages are encoded as PUBLISH packets, against expected bytes and the mqtt-packet library. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
 import { packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.ts";
@@ -141,8 +141,8 @@ const level = fc.constantFrom<4 | 5>(4, 5);
 const qos = fc.constantFrom<0 | 1 | 2>(0, 1, 2);
 const subscriptionId = fc.constantFrom(0, 1, 127, 128, 16_384, 268_435_455);
 
-it("mqtt-packet decodes any encoded batch to the original messages", () => {
-  fc.assert(
+it("mqtt-packet decodes any encoded batch to the original messages", async () => {
+  await fc.assert(
     fc.property(
       fc.array(part, { maxLength: 30 }),
       level,
@@ -184,8 +184,8 @@ function wantedOf(message: StoredMessage, version: 4 | 5, granted: 0 | 1 | 2, id
   return wanted;
 }
 
-it("a slice of an encoded batch equals the same messages encoded on their own", () => {
-  fc.assert(
+it("a slice of an encoded batch equals the same messages encoded on their own", async () => {
+  await fc.assert(
     fc.property(
       fc.array(part, { maxLength: 20 }),
       fc.nat(20),

@@ -1,5 +1,5 @@
 /** Tests that we can decode the packets that the independent mqtt-packet library encodes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.ts";
@@ -69,7 +69,7 @@ function expectProperties(read: { properties: Uint8Array; contentType: string },
   });
 }
 
-it("any PUBLISH from mqtt-packet is decoded correctly", () => {
+it("any PUBLISH from mqtt-packet is decoded correctly", async () => {
   const packet = fc.record({
     level,
     topic,
@@ -81,7 +81,7 @@ it("any PUBLISH from mqtt-packet is decoded correctly", () => {
     found: messageProperties,
     alias: fc.option(packetId),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(packet, (given) => {
       const dup = given.isDup && given.qos > 0;
       const { alias, found } = given;
@@ -118,7 +118,7 @@ it("any PUBLISH from mqtt-packet is decoded correctly", () => {
   );
 });
 
-it("any CONNECT from mqtt-packet is decoded correctly", () => {
+it("any CONNECT from mqtt-packet is decoded correctly", async () => {
   const properties = maybe({
     sessionExpiryInterval: uint32,
     receiveMaximum: packetId,
@@ -141,7 +141,7 @@ it("any CONNECT from mqtt-packet is decoded correctly", () => {
     found: messageProperties,
     willDelayInterval: uint32,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(packet, (given) => {
       const { level, clientId, clean, keepalive, properties, username, will, found, willDelayInterval } =
         given;
@@ -197,7 +197,7 @@ it("any CONNECT from mqtt-packet is decoded correctly", () => {
   );
 });
 
-it("any SUBSCRIBE or UNSUBSCRIBE from mqtt-packet is decoded correctly", () => {
+it("any SUBSCRIBE or UNSUBSCRIBE from mqtt-packet is decoded correctly", async () => {
   const one = fc.record({ topic: filter, qos, nl: fc.boolean(), rap: fc.boolean(), rh: qos });
   const packet = fc.record({
     level,
@@ -205,7 +205,7 @@ it("any SUBSCRIBE or UNSUBSCRIBE from mqtt-packet is decoded correctly", () => {
     filters: fc.array(one, { minLength: 1, maxLength: 5 }),
     subscriptionId: fc.integer({ min: 1, max: 268_435_455 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(packet, ({ level, packetId: messageId, filters, subscriptionId }) => {
       const isNewer = level === 5;
       const properties = isNewer ? { properties: { subscriptionIdentifier: subscriptionId } } : {};
@@ -244,14 +244,14 @@ it("any SUBSCRIBE or UNSUBSCRIBE from mqtt-packet is decoded correctly", () => {
   );
 });
 
-it("any PUBACK, PUBREC, PUBREL or PUBCOMP from mqtt-packet is decoded correctly", () => {
+it("any PUBACK, PUBREC, PUBREL or PUBCOMP from mqtt-packet is decoded correctly", async () => {
   const acks = [
     ["puback", 4, [0, 0x10, 0x80, 0x97]],
     ["pubrec", 5, [0, 0x10, 0x80, 0x97]],
     ["pubrel", 6, [0, 0x92]],
     ["pubcomp", 7, [0, 0x92]],
   ] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(
       level,
       packetId,
@@ -272,8 +272,8 @@ it("any PUBACK, PUBREC, PUBREL or PUBCOMP from mqtt-packet is decoded correctly"
   );
 });
 
-it("a DISCONNECT from mqtt-packet is decoded correctly", () => {
-  fc.assert(
+it("a DISCONNECT from mqtt-packet is decoded correctly", async () => {
+  await fc.assert(
     fc.property(uint32, text, (sessionExpiryInterval, words) => {
       const goodbye = ours(
         { cmd: "disconnect", reasonCode: 4, properties: { sessionExpiryInterval, reasonString: words } },

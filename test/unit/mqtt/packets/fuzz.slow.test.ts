@@ -1,5 +1,5 @@
 /** Fuzzes the packet decoders. Any input must be decoded or rejected with `PacketRefused`, whatever bytes follow the packet. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.ts";
 import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.ts";
@@ -66,8 +66,8 @@ it("the valid sample packets are accepted", () => {
   }
 });
 
-it("random bytes cause no unexpected error", () => {
-  fc.assert(
+it("random bytes cause no unexpected error", async () => {
+  await fc.assert(
     fc.property(level, fc.uint8Array({ maxLength: 64 }), (one, chunk) => {
       read(one, Buffer.from(chunk));
     }),
@@ -75,9 +75,9 @@ it("random bytes cause no unexpected error", () => {
   );
 });
 
-it("a random body after a valid header causes no unexpected error", () => {
+it("a random body after a valid header causes no unexpected error", async () => {
   const first = fc.constantFrom(0x10, 0x30, 0x32, 0x40, 0x62, 0x82, 0xa2, 0xe0, 0xf0);
-  fc.assert(
+  await fc.assert(
     fc.property(level, first, fc.uint8Array({ maxLength: 64 }), (one, header, body) => {
       read(one, packet(header, Buffer.from(body)));
     }),
@@ -85,8 +85,8 @@ it("a random body after a valid header causes no unexpected error", () => {
   );
 });
 
-it("a valid packet with a few bytes changed causes no unexpected error", () => {
-  fc.assert(
+it("a valid packet with a few bytes changed causes no unexpected error", async () => {
+  await fc.assert(
     fc.property(good, changes, (given, edits) => {
       const changed = Buffer.from(given.packet);
       for (const { at, byte } of edits) changed[at % changed.length] = byte;
@@ -96,8 +96,8 @@ it("a valid packet with a few bytes changed causes no unexpected error", () => {
   );
 });
 
-it("a truncated or padded body with a matching length causes no unexpected error", () => {
-  fc.assert(
+it("a truncated or padded body with a matching length causes no unexpected error", async () => {
+  await fc.assert(
     fc.property(
       good,
       fc.nat(200),
@@ -115,8 +115,8 @@ it("a truncated or padded body with a matching length causes no unexpected error
   );
 });
 
-it("bytes after a packet never change how it is decoded", () => {
-  fc.assert(
+it("bytes after a packet never change how it is decoded", async () => {
+  await fc.assert(
     fc.property(good, fc.uint8Array({ maxLength: 8 }), (given, more) => {
       const [alone] = read(given.level, given.packet);
       const [first] = read(given.level, Buffer.concat([given.packet, Buffer.from(more)]));
