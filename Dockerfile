@@ -1,4 +1,4 @@
-# One Jangada node. Built on any image with Node 20.15 or newer, npm and glibc (--build-arg BASE_IMAGE=...).
+# One Jangada node. Built on any image with Node 26.1 or newer, npm and glibc (--build-arg BASE_IMAGE=...).
 #
 #     docker build -t jangada .
 #     docker run -p 127.0.0.1:1883:1883 -p 127.0.0.1:8080:8080 -v jangada:/data jangada serve --allow-anonymous
@@ -12,15 +12,15 @@ WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 COPY stubs ./stubs
 RUN npm ci --ignore-scripts
-COPY tsconfig.json tsconfig.build.json LICENSE ./
+COPY tsconfig.json LICENSE ./
 COPY build ./build
 COPY cluster ./cluster
 COPY common ./common
 COPY src ./src
 COPY clients ./clients
-RUN node build/image-stage.js
+RUN node build/image-stage.ts
 
-# This stage runs no command, so that a release can build it for another architecture (build/release/image.js).
+# This stage runs no command, so that a release can build it for another architecture (build/release/image.ts).
 FROM ${BASE_IMAGE}
 # A numeric user needs no entry in /etc/passwd, and lets Kubernetes see that it is not root.
 ARG UID=1000

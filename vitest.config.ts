@@ -1,17 +1,11 @@
 /** The test suites. The folder of a file decides its suite, unless it has a suffix. CONTRIBUTING.md has the table. */
 import { fileURLToPath } from "node:url";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
-import { builtModules } from "./test/support/built-modules.ts";
 import { SlowestFirst } from "./test/support/slowest-first.ts";
 import { PATIENCE_MS } from "./test/support/until.ts";
 
-/** Tests allocate a lot and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
-const V8_FLAGS = [
-  "--min-semi-space-size=32",
-  "--max-semi-space-size=64",
-  "--initial-old-space-size=1024",
-  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=1000000"] : []),
-];
+/** Tests allocate a lot and run most code briefly, so V8 should collect and optimise later. */
+const V8_FLAGS = ["--min-semi-space-size=32", "--max-semi-space-size=64", "--initial-old-space-size=1024"];
 
 type Options = NonNullable<TestProjectInlineConfiguration["test"]>;
 
@@ -59,11 +53,21 @@ function inFolders(...folders: string[]): Options {
   };
 }
 
-/** `isBuilt`: the tests import the product from dist/. */
-function project(name: string, options: Options, isBuilt = true): TestProjectInlineConfiguration {
+/**
+ * Node loads these modules itself, which is faster than vitest's rewritten imports. Watch mode and coverage leave them
+ * to vitest, because it tracks only the modules that it loads.
+ */
+const LOADED_BY_NODE = process.argv.some((word) => word === "watch" || word === "--coverage")
+  ? []
+  : [
+      new RegExp(
+        `^${RegExp.escape(import.meta.dirname)}/(src|cluster|common|load|test/sim)/.*(?<!\\.test)\\.ts$`,
+      ),
+    ];
+
+function project(name: string, options: Options, isLoadedByNode = true): TestProjectInlineConfiguration {
   const { maxWorkers = WORKERS } = options;
   return {
-    plugins: isBuilt ? [builtModules()] : [],
     // Examples import the package by name, as its users do.
     resolve: {
       alias: { "@jangada/client": fileURLToPath(new URL("clients/js/src/index.ts", import.meta.url)) },
@@ -72,6 +76,7 @@ function project(name: string, options: Options, isBuilt = true): TestProjectInl
     test: {
       name,
       maxWorkers,
+      server: { deps: { external: [/\/dist\/.*\.js$/, ...(isLoadedByNode ? LOADED_BY_NODE : [])] } },
       expect: { poll: { timeout: PATIENCE_MS, interval: 20 } },
       sequence: { groupOrder: WORKERS - Number(maxWorkers) },
       ...options,
@@ -93,7 +98,7 @@ export default defineConfig({
     },
     projects: [
       project("unit", { ...SHARED, ...inFolders("test/unit", "test/reference", "test/tidy") }),
-      // `vi.mock` replaces only modules that vitest loads from their source.
+      // `vi.mock` replaces only modules that vitest loads.
       project("isolated", { ...OWN, ...withSuffix("isolated") }, false),
       project("integration", { ...SHARED, ...inFolders("test/integration", "clients/examples") }),
       project("sim", { ...SHARED, ...inFolders("test/sim") }),

@@ -69,10 +69,7 @@ export function file(url) {
 export function clientModules() {
   const folder = new URL(".", import.meta.resolve("jangada"));
   const names = readdirSync(folder).filter((name) => name.endsWith(".js"));
-  return {
-    "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
-    ...Object.fromEntries(names.map((name) => [`GET /jangada/${name}`, file(new URL(name, folder))])),
-  };
+  return Object.fromEntries(names.map((name) => [`GET /jangada/${name}`, file(new URL(name, folder))]));
 }
 
 /** @param {Record<string, Route>} routes The handlers, keyed by method and path, such as "GET /". */

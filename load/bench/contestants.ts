@@ -4,7 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { Child, type SpawnOptions } from "../lib/children.ts";
 import { UndoList } from "../lib/commands.ts";
 import { output, residentMib } from "../lib/machine.ts";
-import { builtFile, findProgram, repositoryRoot } from "../lib/paths.ts";
+import { findProgram, repositoryRoot, sourceFile } from "../lib/paths.ts";
 import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.ts";
 import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.ts";
 import type { Certificate } from "../lib/tls.ts";
@@ -155,7 +155,7 @@ export class Group {
     env: Record<string, string> = {},
     where: SpawnOptions = { cpu: SERVER_CPU },
   ): Promise<Record<string, string>> {
-    const child = await this.spawn(process.execPath, [builtFile("load", "bench", file)], { ...where, env });
+    const child = await this.spawn(process.execPath, [sourceFile("load", "bench", file)], { ...where, env });
     const ready = (line: string): string | undefined =>
       line.startsWith('{"msg":"ready"') ? line : undefined;
     return JSON.parse(await child.waitForLine(ready, START_MS, "its ready line"));
@@ -222,7 +222,7 @@ export function fastify({ pinned = true }: Setup = {}): Contestant<Pick<Server, 
     name: "Fastify",
     version: ["fastify", "@fastify/sse"].map((name) => `${name} ${packageVersion(name)}`).join(" with "),
     async start(group) {
-      const { http } = await group.script("peers/fastify.js", {}, { cpu: pinned ? SERVER_CPU : undefined });
+      const { http } = await group.script("peers/fastify.ts", {}, { cpu: pinned ? SERVER_CPU : undefined });
       return { http: parseAddress(http) };
     },
   };
@@ -241,14 +241,14 @@ export const floor: Contestant<Broker> = {
     // Preallocate the log, so that a write changes no metadata.
     const log = join(group.directory(0), "log");
     writeFileSync(log, Buffer.alloc(FLOOR_LOG_BYTES), { flush: true });
-    return { mqtt: parseAddress((await group.script("peers/floor.js", { FLOOR_LOG: log }, {}))["mqtt"]) };
+    return { mqtt: parseAddress((await group.script("peers/floor.ts", { FLOOR_LOG: log }, {}))["mqtt"]) };
   },
 };
 
 export const aedes: Contestant<Broker> = {
   key: "aedes",
   name: "aedes",
-  start: async (group) => ({ mqtt: parseAddress((await group.script("peers/aedes.js"))["mqtt"]) }),
+  start: async (group) => ({ mqtt: parseAddress((await group.script("peers/aedes.ts"))["mqtt"]) }),
 };
 
 interface MosquittoSetup extends Setup {

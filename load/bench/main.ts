@@ -2,11 +2,11 @@
 import { launch, type Program } from "../lib/launcher.ts";
 
 function comparison(parts: string, summary: string): Program {
-  return { file: "load/bench/compare.js", args: ["--parts", parts], summary };
+  return { file: "load/bench/compare.ts", args: ["--parts", parts], summary };
 }
 
 function here(name: string, summary: string): Program {
-  return { file: `load/bench/${name}.js`, summary };
+  return { file: `load/bench/${name}.ts`, summary };
 }
 
 await launch("bench", {

@@ -93,7 +93,7 @@ export async function withLoader<Result>(
   cpu: number | undefined,
   use: (loader: Loader) => Promise<Result>,
 ): Promise<Result> {
-  const loader = await Loader.start(`load/bench/loaders/${name}.js`, cpu);
+  const loader = await Loader.start(`load/bench/loaders/${name}.ts`, cpu);
   return use(loader).finally(() => loader.stop());
 }
 

@@ -13,75 +13,75 @@ interface Campaign extends Program {
 /** The campaigns in test/ import the node's modules. The others use only its public interfaces. */
 const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   crash: {
-    file: "load/campaigns/crash/main.js",
+    file: "load/campaigns/crash/main.ts",
     summary: "kill -9 of one node under load",
     short: { test: "test/integration/crash/kill.test.ts" },
   },
   "power-cuts": {
-    file: "load/campaigns/power-cuts/main.js",
+    file: "load/campaigns/power-cuts/main.ts",
     summary: "power cuts of one node with --durability acked; needs root on Linux",
     short: ["--rounds 5"],
   },
   faults: {
-    file: "load/campaigns/faults/main.js",
+    file: "load/campaigns/faults/main.ts",
     summary:
       "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
     short: { test: "test/integration/cluster/faults.test.ts" },
   },
   health: {
-    file: "load/campaigns/health/main.js",
+    file: "load/campaigns/health/main.ts",
     summary: "every member has to name each lasting fault, and no other; needs Prometheus, and root on Linux",
     short: ["--only kill-follower,hung-follower,slow-leader,link-followers,healthy --minutes 1"],
   },
   "half-working": {
-    file: "load/campaigns/half-working/main.js",
+    file: "load/campaigns/half-working/main.ts",
     summary: "one member half works, and the other two have to make progress; needs root on Linux",
     short: ["--only large-packets,slow-link,unread-log --roles leader --steady 10"],
   },
   "slow-cluster": {
-    file: "load/campaigns/slow-cluster/main.js",
+    file: "load/campaigns/slow-cluster/main.ts",
     summary: "a cluster that is slow everywhere has to keep its leader, beside 1.2.0; needs root on Linux",
     short: ["--only slow-disks,snapshot,backlog --seconds 15"],
   },
   sessions: {
-    file: "load/campaigns/sessions/main.js",
+    file: "load/campaigns/sessions/main.ts",
     summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",
     short: { test: "test/integration/cluster/sessions.test.ts" },
   },
   "ordered-shares": {
-    file: "load/campaigns/ordered-shares/main.js",
+    file: "load/campaigns/ordered-shares/main.ts",
     summary:
       "each device's order at Paho workers that join and die, while the leader dies; needs Python's Paho",
     short: ["--devices 1000"],
   },
   "share-backlog": {
-    file: "load/campaigns/share-backlog/main.js",
+    file: "load/campaigns/share-backlog/main.ts",
     summary:
       "five million readings for Paho workers in 512 MiB, and one that crashes them; needs Paho, and root on Linux",
     short: ["--readings 200000"],
   },
   "bridge-comparison": {
-    file: "load/campaigns/bridge-comparison/main.js",
+    file: "load/campaigns/bridge-comparison/main.ts",
     summary: "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
     short: { test: "test/integration/mosquitto-import/comparison.slow.test.ts" },
   },
   linearizable: {
-    file: "load/campaigns/linearizable/main.js",
+    file: "load/campaigns/linearizable/main.ts",
     summary: "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
     short: ["--only cut --stale-reads"],
   },
   crowd: {
-    file: "load/campaigns/crowd/main.js",
+    file: "load/campaigns/crowd/main.ts",
     summary: "thousands of clients that arrive and return at once",
     short: ["--only plain,streams --plain 500 --streams 500 --rate 500"],
   },
   memory: {
-    file: "load/campaigns/memory/main.js",
+    file: "load/campaigns/memory/main.ts",
     summary: "nodes whose memory fills",
     short: ["--only one --heap 96"],
   },
   flood: {
-    file: "load/campaigns/flood/main.js",
+    file: "load/campaigns/flood/main.ts",
     summary:
       "ten million readings, a growing mixed load, and all buffers full at once, in 256 MiB; needs root on Linux",
     short: [
@@ -91,73 +91,73 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     ],
   },
   "full-disk": {
-    file: "load/campaigns/full-disk/main.js",
+    file: "load/campaigns/full-disk/main.ts",
     summary: "nodes whose disks fill; needs root on Linux",
     short: ["--only alone"],
   },
   greedy: {
-    file: "load/campaigns/greedy/main.js",
+    file: "load/campaigns/greedy/main.ts",
     summary:
       "one user tries each command at its largest effect, in 512 MiB and on small disks; needs root on Linux",
     short: ["--only retained"],
   },
   upgrade: {
-    file: "load/campaigns/upgrade/main.js",
+    file: "load/campaigns/upgrade/main.ts",
     summary: "a rolling upgrade from the last release under load",
     short: { test: "test/external/deploy/upgrade.test.ts" },
   },
   compatibility: {
-    file: "load/campaigns/compatibility/main.js",
+    file: "load/campaigns/compatibility/main.ts",
     summary: "short user programs on each 1.x release and on this build; needs Linux and Chromium",
     // `.ci/full` has a separate step for this campaign, which runs all its programs.
     short: { test: ".ci/full" },
   },
   backup: {
-    file: "load/campaigns/backup/main.js",
+    file: "load/campaigns/backup/main.ts",
     summary: "restore and recovery of a cluster under load",
     short: ["--only one --megabytes 1"],
   },
   soak: {
-    file: "load/campaigns/soak/main.js",
+    file: "load/campaigns/soak/main.ts",
     summary: "an hour of all features, or those of --features, under faults, with flat memory; needs Linux",
     short: [
       "--minutes 2 --fault-seconds 5 --only kill,pause,cut,one-way,restart,kill-worker,wipe --no-closing",
     ],
   },
   compose: {
-    file: "load/campaigns/compose/main.js",
+    file: "load/campaigns/compose/main.ts",
     summary: "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",
     // CI has no container engine, so it runs only the clients and their checks.
     short: { test: "test/tools/compose-verdict.test.ts" },
   },
   "home-assistant": {
-    file: "load/campaigns/home-assistant/main.js",
+    file: "load/campaigns/home-assistant/main.ts",
     summary: "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
     // `.ci/full` has a separate step for this campaign, because it has to install so much.
     short: { test: ".ci/full" },
   },
   "crash-places": {
-    file: "test/integration/crash-places/main.js",
+    file: "test/integration/crash-places/main.ts",
     summary: "a kill at each named place of the code",
     short: { test: "test/integration/crash-places/crash-places.test.ts" },
   },
   "disk-calls": {
-    file: "test/integration/disk-calls/main.js",
+    file: "test/integration/disk-calls/main.ts",
     summary: "each call to the disk fails in turn",
     short: { test: "test/integration/disk-calls/disk-calls.slow.test.ts" },
   },
   corruption: {
-    file: "test/integration/corruption/main.js",
+    file: "test/integration/corruption/main.ts",
     summary: "damage to each kind of file",
     short: ["--only 'raft log: bit flipped'"],
   },
   mutants: {
-    file: "test/sim/mutants/main.js",
+    file: "test/sim/mutants/main.ts",
     summary: "planted bugs, which the simulator has to find",
     short: ["--only 'an append resolves before'"],
   },
   conformance: {
-    file: "load/conformance/main.js",
+    file: "load/conformance/main.ts",
     summary: "the MQTT suites of Eclipse Paho, mosquitto and MQTT.js; needs their checkouts",
     // CI cannot fetch the checkouts, so it runs only the suite that is in this repository.
     short: { test: "test/integration/mqtt/outside-clients.test.ts" },

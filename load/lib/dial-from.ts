@@ -1,4 +1,4 @@
-/** Loaded into a node with `--import dial-from.js?host=ADDRESS`. It makes the node connect to its peers from that address. */
+/** Loaded into a node with `--import dial-from.ts?host=ADDRESS`. It makes the node connect to its peers from that address. */
 import { syncBuiltinESMExports } from "node:module";
 import net from "node:net";
 

@@ -1,9 +1,9 @@
 /** `npm run campaign NAME` and `npm run bench NAME`: runs the named program in this process, or lists the programs. */
 import { pathToFileURL } from "node:url";
-import { builtFile } from "./paths.ts";
+import { sourceFile } from "./paths.ts";
 
 export interface Program {
-  /** The path of the program, relative to dist/. */
+  /** The path of the program, relative to the repository's root. */
   readonly file: string;
   readonly summary: string;
   /** The arguments that are passed before the user's options. */
@@ -14,7 +14,7 @@ export async function launch(script: string, programs: Readonly<Record<string, P
   const [name, ...options] = process.argv.slice(2);
   const program = name !== undefined && Object.hasOwn(programs, name) ? programs[name] : undefined;
   if (program !== undefined) {
-    const file = builtFile(program.file);
+    const file = sourceFile(program.file);
     process.argv.splice(1, Number.POSITIVE_INFINITY, file, ...(program.args ?? []), ...options);
     await import(pathToFileURL(file).href);
     return;

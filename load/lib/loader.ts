@@ -4,7 +4,7 @@
  */
 import { createInterface } from "node:readline";
 import { Child } from "./children.ts";
-import { builtFile } from "./paths.ts";
+import { sourceFile } from "./paths.ts";
 
 interface Answer {
   readonly id: number;
@@ -26,9 +26,9 @@ export class Loader {
     this.child = child;
   }
 
-  /** Starts a file below dist/, pinned to `cpu` where that is possible. */
+  /** Starts a file of the repository, pinned to `cpu` where that is possible. */
   static async start(file: string, cpu?: number): Promise<Loader> {
-    return new Loader(await Child.start(process.execPath, [builtFile(file)], { cpu }));
+    return new Loader(await Child.start(process.execPath, [sourceFile(file)], { cpu }));
   }
 
   /** Runs a command in the load generator, and resolves with its result. If the command fails, this rejects with its error. */

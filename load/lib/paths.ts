@@ -1,16 +1,14 @@
 /** Finds the repository, the built server and the programs that are installed on this machine. */
 import { accessSync, constants, existsSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { delimiter, join } from "node:path";
 
-/** The directory with package.json above this file, whether it runs from `load/` or from `dist/load/`. */
 export function repositoryRoot(): string {
-  let directory = import.meta.dirname;
-  while (!existsSync(join(directory, "package.json"))) {
-    const parent = dirname(directory);
-    if (parent === directory) throw new Error("no package.json above this file");
-    directory = parent;
-  }
-  return directory;
+  return join(import.meta.dirname, "..", "..");
+}
+
+/** Returns the absolute path of a file of the repository, such as a program that Node runs from its source. */
+export function sourceFile(...parts: string[]): string {
+  return join(repositoryRoot(), ...parts);
 }
 
 /** A built file below `dist/`. Throws with the command that builds it when it is missing. */

@@ -43,7 +43,7 @@ export class ProxyNetwork implements Testbed {
     if (this.#identifyBy === "hello") return { ...place, advertised };
     const host = `127.1.${id >> 8}.${id & 255}`;
     this.#ids.set(host, id);
-    const dialFrom = new URL(`./dial-from.js?host=${host}`, import.meta.url);
+    const dialFrom = new URL(`./dial-from.ts?host=${host}`, import.meta.url);
     return { ...place, advertised, launcher: ["env", `NODE_OPTIONS=--import=${dialFrom}`] };
   }
 

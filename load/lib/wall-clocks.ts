@@ -2,7 +2,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { builtFile } from "./paths.ts";
+import { sourceFile } from "./paths.ts";
 
 export class WallClocks {
   readonly #file: string;
@@ -14,7 +14,7 @@ export class WallClocks {
 
   /** The Node.js options that make a node use these clocks. */
   get nodeArgs(): string[] {
-    const module = pathToFileURL(builtFile("load", "lib", "settable-clock.js"));
+    const module = pathToFileURL(sourceFile("load", "lib", "settable-clock.ts"));
     return ["--import", `${module}?file=${encodeURIComponent(this.#file)}`];
   }
 

@@ -1,7 +1,7 @@
 /** Fills a data directory with weeks of readings. A node timestamps messages itself, so its clock is fast-forwarded. */
 import { pathToFileURL } from "node:url";
 import mqtt from "mqtt";
-import { builtFile } from "../lib/paths.ts";
+import { sourceFile } from "../lib/paths.ts";
 import { type Address, startServer } from "../lib/server.ts";
 import { seededRandom } from "../lib/support.ts";
 import { DEAD, type Reading, readingsAt, STATES, zigbee } from "./devices.ts";
@@ -38,7 +38,7 @@ async function setRules({ host, port }: Address): Promise<void> {
 
 export async function writePast(dataDir: string, days: number): Promise<void> {
   const [spanMs, stepMs] = [days * DAY_MS, Math.floor((days * DAY_MS) / ROUNDS)];
-  const clock = `${pathToFileURL(builtFile("load/pictures/hurried-clock.js"))}?spanMs=${spanMs}`;
+  const clock = `${pathToFileURL(sourceFile("load/pictures/hurried-clock.ts"))}?spanMs=${spanMs}`;
   const node = await startServer({ dataDir, nodeArgs: ["--import", clock] });
   try {
     await setRules(node.http);

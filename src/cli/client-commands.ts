@@ -1,5 +1,5 @@
 /**
- * Lists the commands that only call a node over HTTP. They have a bundle of their own (build/bundle.js), so they
+ * Lists the commands that only call a node over HTTP. They have a bundle of their own (build/bundle.ts), so they
  * import large libraries only with `import()`, and a node's code not at all.
  */
 

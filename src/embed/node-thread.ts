@@ -10,7 +10,6 @@ import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.ts";
 import { limits, memoryBounds } from "../base/limits/limits.ts";
-import { ARGON2_PATH_VARIABLE, installedArgon2 } from "../base/runtime/argon2-binary.ts";
 import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.ts";
 import { AuthenticationHandler } from "./authentication.ts";
 import { BrokerError, type Role } from "./broker.ts";
@@ -23,7 +22,7 @@ export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 const MIB = 1024 * 1024;
 /**
  * The file name of the script that runs the broker's worker thread. It is looked up next to this module,
- * where build/publish.js puts it. The name is deliberately distinctive. If a bundler moved this module into
+ * where build/publish.ts puts it. The name is deliberately distinctive. If a bundler moved this module into
  * an application's folder, looking for `worker.js` could find and run the application's own file.
  */
 const SCRIPT = "jangada-thread.js";
@@ -168,14 +167,12 @@ function threadEnv(script: string): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _flags, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
   if (process.versions["pnp"] === undefined) return env;
   // Under Yarn Plug'n'Play, packages can be found only through Yarn's module loader, which the broker's
-  // thread does not run. So locate the native binaries of LMDB and Argon2 here, and name them in the thread's
-  // environment.
+  // thread does not run. So locate the native binary of LMDB here, and name it in the thread's environment.
   try {
     const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
-    const [argon2 = ""] = installedArgon2(script);
-    return { LMDB_PREBUILD: dirname(binary), [ARGON2_PATH_VARIABLE]: argon2, ...env };
+    return { LMDB_PREBUILD: dirname(binary), ...env };
   } catch {
-    // A native package was not found. Continue without it, because the broker reports the missing
+    // The native package was not found. Continue without it, because the broker reports the missing
     // package when it starts.
     return env;
   }

@@ -2,8 +2,10 @@
  * The entry point of `jangada/server`, which runs a node in a worker thread of the calling process. See
  * docs/web/embedding.md.
  */
+
 import { EventEmitter } from "node:events";
 import { type AnyTopics, Jangada, type TopicDeclaration } from "jangada";
+import { refusalOfNode } from "../base/runtime/node-version.ts";
 import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.ts";
 import { DirectFetch } from "./direct-fetch.ts";
 import { log } from "./log.ts";
@@ -36,6 +38,8 @@ export type { BrokerSettings } from "./settings.ts";
 export async function startBroker<Declared extends TopicDeclaration = AnyTopics>(
   options: BrokerOptions<Declared> = {},
 ): Promise<Broker<Declared>> {
+  const refusal = refusalOfNode(process.versions.node);
+  if (refusal !== null) throw new BrokerError("node_too_old", refusal);
   const checked = checkedOptions(options);
   const { settings, logger, signal } = checked;
   const script = threadScript();

@@ -4,7 +4,6 @@ import { assertNotWindows } from "../../cluster/log/directory-lock.ts";
 import { formatExactBytes } from "../../common/units.ts";
 import { FatalError } from "../base/errors.ts";
 import { MEMORY_BYTES_MIN } from "../base/limits/limits.ts";
-import { loadArgon2 } from "../base/runtime/argon2-binary.ts";
 import { containerBytes } from "../base/runtime/given-memory.ts";
 import type { Logger } from "../base/runtime/logger.ts";
 import type { ServeConfig } from "../config/config.ts";
@@ -55,7 +54,6 @@ async function prepare({ edgeOf }: ServeConfig): Promise<void> {
       `a node needs ${formatExactBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
     );
   loadLmdb();
-  loadArgon2();
   // Load the modules in stages, because opening them all at once can exceed a low file descriptor limit.
   await import("../base/runtime/metrics.ts");
   await import("../protocols/mqtt/server.ts");

@@ -3,6 +3,7 @@
  * clients. Shutdown runs in reverse order. This file contains only wiring.
  */
 
+import { extname } from "node:path";
 import { nodeDisk } from "../../common/node-disk.ts";
 import { systemClock } from "../base/runtime/clock.ts";
 import { everyStep } from "../base/runtime/every-step.ts";
@@ -39,9 +40,9 @@ export type StartOptions = NodeStartOptions & StartupObserver;
 
 /**
  * The entry script of a node's worker processes. worker.js is next to this module even after bundling,
- * because build/bundle.js puts both in the same folder.
+ * because build/bundle.ts puts both in the same folder.
  */
-const WORKER = new URL("./worker.js", import.meta.url);
+const WORKER = new URL(`./worker${extname(import.meta.filename)}`, import.meta.url);
 
 /**
  * Creates and starts a node. Rejects with:

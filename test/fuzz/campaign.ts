@@ -141,7 +141,7 @@ function runProcess(
 ): Promise<Ending> {
   const slate = new Slate(join(home, "input"));
   const order: Order = { ...place, inputs, seconds, seed: seed + life * 1_000_003, slate: slate.path };
-  const child = fork(new URL("./worker.js", import.meta.url), {
+  const child = fork(new URL("./worker.ts", import.meta.url), {
     serialization: "advanced",
     stdio: ["ignore", "inherit", "pipe", "ipc"],
     execArgv: ["--no-warnings", `--max-old-space-size=${HEAP_MAX_MIB}`],

@@ -4,18 +4,10 @@
  */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 
-/** The repository's root, whether this runs from the source or from dist/. */
-export function repositoryRoot(): string {
-  let directory = dirname(fileURLToPath(import.meta.url));
-  while (!existsSync(join(directory, "package.json"))) directory = dirname(directory);
-  return directory;
-}
-
 function fileOf(name: string): string {
-  return join(repositoryRoot(), "test", "fuzz", "corpus", `${name}.txt`);
+  return join(import.meta.dirname, "corpus", `${name}.txt`);
 }
 
 /** Reads a target's saved inputs, including those that once exposed a bug, which are kept in a separate file. */

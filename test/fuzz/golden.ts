@@ -1,7 +1,7 @@
 /** Reads the repository's golden files (saved examples of each format), to use as the fuzzer's first inputs. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { repositoryRoot } from "./corpus.ts";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 
 /** Returns the name and bytes of each case. */
 export function goldenCases(file: string): [string, Buffer][] {

@@ -1,31 +1,23 @@
-/** A module loader that instruments the decoders as they are imported. It runs in its own thread. */
-import { readFile } from "node:fs/promises";
-import type { InitializeHook, LoadHook } from "node:module";
+/** Instruments the decoders as they are imported. */
+import { readFileSync } from "node:fs";
+import { registerHooks, stripTypeScriptTypes } from "node:module";
+import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { repositoryRoot } from "../../load/lib/paths.ts";
 import { instrument } from "./instrument.ts";
 
-let root = "";
-let covers: readonly string[] = [];
-
-export const initialize: InitializeHook<{ readonly root: string; readonly covers: readonly string[] }> = (
-  data,
-) => {
-  root = data.root;
-  covers = data.covers;
-};
-
-/** The path of a compiled or package file, relative to the repository's root and without dist/. */
-function pathOf(url: string): string {
-  const path = fileURLToPath(url).slice(root.length + 1);
-  return path.replace(/^dist\//, "");
+/** Instruments the modules that are loaded from now on, if their paths in the repository start with one of `covers`. */
+export function instrumentModules(covers: readonly string[]): void {
+  registerHooks({
+    load(url, context, nextLoad) {
+      const loaded = nextLoad(url, context);
+      if (!url.startsWith("file:")) return loaded;
+      const path = relative(repositoryRoot(), fileURLToPath(url));
+      if (!/\.[cm]?[jt]s$/.test(path) || !covers.some((prefix) => path.startsWith(prefix))) return loaded;
+      const text = readFileSync(fileURLToPath(url), "utf8");
+      const isScript = loaded.format?.startsWith("module") !== true;
+      const { code } = instrument(path.endsWith(".ts") ? stripTypeScriptTypes(text) : text, isScript, path);
+      return { format: isScript ? "commonjs" : "module", source: code };
+    },
+  });
 }
-
-export const load: LoadHook = async (url, context, nextLoad) => {
-  if (!url.startsWith("file:") || !covers.some((prefix) => pathOf(url).startsWith(prefix))) {
-    return nextLoad(url, context);
-  }
-  const source = await readFile(fileURLToPath(url), "utf8");
-  const isScript = context.format !== "module";
-  const { code } = instrument(source, isScript, pathOf(url));
-  return { format: isScript ? "commonjs" : "module", source: code, shortCircuit: true };
-};

@@ -1,12 +1,9 @@
 /** Tests the fuzzer itself: it must find deliberately planted bugs that fuzzing without coverage guidance misses. */
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { sample } from "../support/effort.ts";
 import { PATIENCE_MS } from "../support/until.ts";
-import type { CampaignResult, runCampaign } from "./campaign.ts";
-import { repositoryRoot } from "./corpus.ts";
+import { type CampaignResult, runCampaign } from "./campaign.ts";
 import { Coverage } from "./coverage.ts";
 import { type Finding, Fuzzer } from "./fuzzer.ts";
 import { instrument } from "./instrument.ts";
@@ -126,15 +123,11 @@ describe("instrumented code", () => {
 });
 
 describe("a supervised fuzzing process", () => {
-  const built = join(repositoryRoot(), "dist", "test", "fuzz", "campaign.js");
-
   async function campaign(name: string, inputs: number, livesMax = 1): Promise<[CampaignResult, Finding[]]> {
-    expect(existsSync(built), "npm run build comes first").toBe(true);
-    const { runCampaign: run } = (await import(built)) as { runCampaign: typeof runCampaign };
     const found: Finding[] = [];
     const place = { name, module: `../planted/${name}`, covers: [] };
     const onFinding = (finding: Finding): void => void found.push(finding);
-    const result = await run({
+    const result = await runCampaign({
       place,
       inputs,
       seed: 1,

@@ -2,11 +2,11 @@
  * The child process that fuzzes one target. It instruments the decoder, runs inputs, and reports to its parent. It writes each
  * input to a file first, so that the parent knows the input after a hang or a crash.
  */
-import { register } from "node:module";
+
 import { setImmediate as turn } from "node:timers/promises";
-import { repositoryRoot } from "./corpus.ts";
 import { Coverage } from "./coverage.ts";
 import { Fuzzer, type FuzzFigures } from "./fuzzer.ts";
+import { instrumentModules } from "./loader.ts";
 import { Slate } from "./slate.ts";
 import type { Target } from "./target.ts";
 
@@ -70,8 +70,8 @@ async function main({ order, corpus }: Errand): Promise<void> {
   const endMs = performance.now() + seconds * 1_000;
   const coverage = new Coverage();
   coverage.install();
-  register("./loader.js", import.meta.url, { data: { root: repositoryRoot(), covers } });
-  const { target } = (await import(new URL(`./targets/${module}.js`, import.meta.url).href)) as {
+  instrumentModules(covers);
+  const { target } = (await import(new URL(`./targets/${module}.ts`, import.meta.url).href)) as {
     target: Target;
   };
   watchAllocations(coverage);

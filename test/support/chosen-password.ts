@@ -1,4 +1,4 @@
-/** Checks that a running node hashes and verifies a chosen password, for which it needs Argon2's binary. */
+/** Checks that a running node hashes and verifies a chosen password. */
 import { expect } from "vitest";
 import { loginHeader, post } from "../../load/lib/accounts.ts";
 import type { Address } from "../../load/lib/server.ts";

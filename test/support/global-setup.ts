@@ -1,4 +1,4 @@
-/** Brings dist/ up to date before each run, also in watch mode. Threads and child processes always load it. */
+/** Brings dist/ up to date before each run, also in watch mode. Tests start the built program, and a node loads its pages and threads from there. */
 import { spawnSync } from "node:child_process";
 import type { TestProject } from "vitest/node";
 import { repositoryRoot } from "../../load/lib/paths.ts";
@@ -6,7 +6,7 @@ import { repositoryRoot } from "../../load/lib/paths.ts";
 /** Returns whether the build succeeded. It prints its own errors. */
 function build(): boolean {
   return (
-    spawnSync(process.execPath, ["build/main.js"], { cwd: repositoryRoot(), stdio: "inherit" }).status === 0
+    spawnSync(process.execPath, ["build/main.ts"], { cwd: repositoryRoot(), stdio: "inherit" }).status === 0
   );
 }
 

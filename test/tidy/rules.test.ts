@@ -19,7 +19,7 @@ describe("the import scanner", () => {
     ['export * from "./b.ts";', "src/b.ts"],
     ['const b = await import("./b.ts");', "src/b.ts"],
     ['type B = import("./b.ts").B;', "src/b.ts"],
-    ['new Worker(new URL("./b.js", import.meta.url));', "src/b.ts"],
+    ['new Worker(new URL("./b.ts", import.meta.url));', "src/b.ts"],
     ['import fs from "node:fs";', "node:fs"],
     ['import fs from "fs";', "node:fs"],
     ['import { z } from "zod";', "npm:zod"],
@@ -30,7 +30,7 @@ describe("the import scanner", () => {
 
   it("ignores imports in strings and comments, and URLs that are not module paths", () => {
     const text =
-      '// import "./b.ts";\nconst a = \'import "./c.ts"\';\nnew URL("./d.js", base);\nnew URL("..", import.meta.url);';
+      '// import "./b.ts";\nconst a = \'import "./c.ts"\';\nnew URL("./d.ts", base);\nnew URL("..", import.meta.url);';
     expect(source(text).imports).toEqual([]);
   });
 });

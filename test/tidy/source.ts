@@ -65,7 +65,7 @@ function lineOf(text: string, offset: number): number {
   return line;
 }
 
-/** The specifier of any kind of import, or of `new URL("./x.js", import.meta.url)`, which is used to start workers. */
+/** The specifier of any kind of import, or of `new URL("./x.ts", import.meta.url)`, which is used to start workers. */
 function specifierOf(node: SyntaxNode): string | undefined {
   switch (node.type) {
     case "ImportDeclaration":
@@ -78,20 +78,15 @@ function specifierOf(node: SyntaxNode): string | undefined {
       const [first, second] = Array.isArray(node["arguments"]) ? node["arguments"] : [];
       const isOurs = nameOf(node["callee"]) === "URL" && isNode(second) && second.type === "MemberExpression";
       const path = stringOf(first);
-      return isOurs && path !== undefined && /^\.\.?\/.*\.js$/.test(path) ? path : undefined;
+      return isOurs && path !== undefined && /^\.\.?\/.*\.ts$/.test(path) ? path : undefined;
     }
     default:
       return undefined;
   }
 }
 
-/** Maps a compiled file's path to its source. Tests that start the built program import from dist/. */
-function sourceOf(path: string): string {
-  return path.replace(/^dist\//, "").replace(/\.js$/, ".ts");
-}
-
 function targetOf(path: string, specifier: string): string {
-  if (specifier.startsWith(".")) return sourceOf(normalize(join(dirname(path), specifier)));
+  if (specifier.startsWith(".")) return normalize(join(dirname(path), specifier));
   if (specifier.startsWith("node:")) return specifier;
   if (builtinModules.includes(specifier)) return `node:${specifier}`;
   const [scope = "", name] = specifier.split("/");

@@ -10,7 +10,7 @@ import { stallIn } from "../../load/bench/hour/node.ts";
 import { hourSectionOf, readRun } from "../../load/bench/hour/page.ts";
 import { byKind, KIND_NAMES, type Plan, type Run, type Sample } from "../../load/bench/hour/run.ts";
 import { Child } from "../../load/lib/children.ts";
-import { builtFile } from "../../load/lib/paths.ts";
+import { sourceFile } from "../../load/lib/paths.ts";
 import { seededRandom, temporaryDirectory } from "../../load/lib/support.ts";
 
 const PLAN: Plan = {
@@ -204,7 +204,7 @@ it("a run of the one-hour benchmark, shortened to seconds, fills the store and p
 }, async () => {
   const out = temporaryDirectory("hour-out");
   const options = "--minutes 0.1 --scale 0.02 --retention-mib 35 --file-mib 17 --noise-bytes 4000".split(" ");
-  const args = [builtFile("load/bench/main.js"), "hour", ...options, "--out", out];
+  const args = [sourceFile("load/bench/main.ts"), "hour", ...options, "--out", out];
   const child = await Child.start(process.execPath, args, { endsItsChildren: true });
   expect(await child.exited, child.tail).toBe(0);
   const { outcomes, samples, first } = readRun(out);

@@ -9,7 +9,7 @@ const CALLS = 1_200;
 const TOLERANCE = 0.03;
 
 test("one QoS 1 message makes about as many calls as recorded", async () => {
-  const args = ["dist/load/bench/message-path.js", "--no-timers"];
+  const args = ["load/bench/message-path.ts", "--no-timers"];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: repositoryRoot() });
   const calls = Number(/([\d,]+) calls/.exec(stdout)?.[1]?.replaceAll(",", ""));
   expect(calls, "`npm run bench path -- --list` shows the calls").toBeLessThan((1 + TOLERANCE) * CALLS);

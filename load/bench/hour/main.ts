@@ -122,7 +122,7 @@ async function runHour(plan: Plan, old: string | undefined, out: string): Promis
   console.log(
     `${formatNumber(readings)} readings in ${Math.round((performance.now() - fillBeganMs) / 1000)} s`,
   );
-  const load = await Loader.start("load/bench/hour/load/main.js");
+  const load = await Loader.start("load/bench/hour/load/main.ts");
   await load.ask("start", { plan, mqtt: node.mqtt, http: node.http } satisfies StartArgs, PATIENCE_MS);
   console.log(`all clients are in; warming up for ${formatNumber(plan.warmUpSeconds)} s`);
   await delay(plan.warmUpSeconds * 1000);

@@ -2,7 +2,7 @@
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { bytesUnder } from "../../lib/disk-use.ts";
 import { askOnce } from "../../lib/http-client.ts";
-import { builtFile } from "../../lib/paths.ts";
+import { sourceFile } from "../../lib/paths.ts";
 import { type Server, startServer } from "../../lib/server.ts";
 import { temporaryDirectory } from "../../lib/support.ts";
 import { type Gauges, MIB, type Plan, type Span, type Stall, type Steal } from "./run.ts";
@@ -38,7 +38,7 @@ export async function startNode(program: string, plan: Plan, logFile: string): P
     program,
     dataDir,
     flags: flagsOf(plan),
-    nodeArgs: ["--import", builtFile("load/bench/hour/collections.js")],
+    nodeArgs: ["--import", sourceFile("load/bench/hour/collections.ts")],
     onLine: (line) => {
       appendFileSync(logFile, `${line}\n`);
       const stall = stallIn(line);

@@ -94,7 +94,7 @@ async function measure(group: Group, load: LoadName, size: number): Promise<stri
   const term = watched && (await statusOf(watched)).term;
   await delay(SETTLE_MS);
   const links = linksTo(peerPorts);
-  const loader = await Loader.start("load/bench/neighbours/loads.js");
+  const loader = await Loader.start("load/bench/neighbours/loads.ts");
   group.clients.push(loader.child);
   const { mqtt, http } = flooded;
   await loader.ask(

@@ -38,7 +38,7 @@ async function startWithRedis(group: Group): Promise<Site> {
   const port = await freePort();
   const flags = ["--port", String(port), "--bind", HOST, "--save", "", "--appendonly", "no"];
   await group.listen(port, "redis-server", flags, { cpu: SERVER_CPU });
-  return startApp(group, "with-redis.js", { REDIS_URL: `redis://${HOST}:${port}` });
+  return startApp(group, "with-redis.ts", { REDIS_URL: `redis://${HOST}:${port}` });
 }
 
 export const liveApp: Part = {
@@ -63,10 +63,10 @@ responds. The app and its broker share one core, and the load generator has anot
       ...builds(settings, "", async (group, build) => {
         const { http, mqtt } = await group.serveAlone(settings, { ...build, cpu: SERVER_CPU });
         const env = { JANGADA_URL: `http://${HOST}:${http.port}`, MQTT_URL: `mqtt://${HOST}:${mqtt.port}` };
-        return startApp(group, "with-jangada.js", env);
+        return startApp(group, "with-jangada.ts", env);
       }),
       { key: "redis", name: "Redis", ...installed("redis-server"), start: startWithRedis },
-      { key: "naive", name: "Node alone", start: (group) => startApp(group, "monolith.js") },
+      { key: "naive", name: "Node alone", start: (group) => startApp(group, "monolith.ts") },
     ];
     const works = settings.given
       .numbers("connections", BROWSERS)

@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { output, peakResidentMib } from "../../lib/machine.ts";
-import { builtFile } from "../../lib/paths.ts";
+import { sourceFile } from "../../lib/paths.ts";
 import type { Server } from "../../lib/server.ts";
 import { delay, waitUntil } from "../../lib/support.ts";
 import { formatNumber } from "../../lib/table.ts";
@@ -180,7 +180,7 @@ export const heap: Part = {
         proof,
       };
     };
-    const nodeArgs = ["--expose-gc", "--import", builtFile("load/bench/resources/heap-probe.js")];
+    const nodeArgs = ["--expose-gc", "--import", sourceFile("load/bench/resources/heap-probe.ts")];
     return contest(turnsOf(settings), {
       contestants: builds(settings, "", (group, build) => group.serve({ ...build, nodeArgs })),
       works: [[`${formatNumber(pairs)} pairs, ${formatNumber(plan.rate)}/s, ${seconds} s`, measure]],

@@ -93,7 +93,7 @@ function contestantsOf(settings: Settings): Contestant<LoadedBroker>[] {
     ...(lacking.length > 0 ? { missing: `not installed: ${lacking.join(", ")}` } : {}),
     async start(group) {
       const { mqtt } = await contestant.start(group);
-      const loader = await Loader.start("load/bench/loaders/mosquitto-subs.js");
+      const loader = await Loader.start("load/bench/loaders/mosquitto-subs.ts");
       group.clients.push(loader.child);
       return { mqtt, loader };
     },

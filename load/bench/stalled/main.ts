@@ -60,8 +60,8 @@ function settle(subscribers: readonly Stallable[], timeoutMs: number): Promise<b
 /** Connects the subscribers that only count bytes. Resolves with a function that checks and stops them. */
 async function openCrowd({ http, mqtt }: Server): Promise<() => Promise<Check[]>> {
   const countOf = (kind: "sse" | "mqtt"): number => Math.max(0, all[kind] - stalled[kind] - SAMPLED[kind]);
-  const streams = await Loader.start("load/bench/loaders/sse-drain.js", LOAD_CPU);
-  const clients = await Loader.start("load/bench/loaders/mqtt-drain.js", LOAD_CPU);
+  const streams = await Loader.start("load/bench/loaders/sse-drain.ts", LOAD_CPU);
+  const clients = await Loader.start("load/bench/loaders/mqtt-drain.ts", LOAD_CPU);
   const path = `${topicPath(TOPIC)}/stream`;
   await streams.ask("connect", { ...http, path, count: countOf("sse"), samples: 0 }, MARGIN_MS);
   const crowd = { prefix: "crowd", filter: TOPIC, count: countOf("mqtt"), qos1: CROWD_AT_QOS_1 };

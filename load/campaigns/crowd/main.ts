@@ -244,7 +244,7 @@ async function runScenario(scenario: Scenario, size: number, perSecond: number):
   const certificate = hasTls ? await makeCertificate() : null;
   const flags = certificate === null ? [] : tlsFlags(certificate);
   const cluster = await Cluster.start({ size, testbed: LoopbackTestbed.withSecret(directory), flags });
-  const devices = await Loader.start("load/campaigns/crowd/devices.js");
+  const devices = await Loader.start("load/campaigns/crowd/devices.ts");
   const steps: Step[] = [];
   const stage: Stage = {
     cluster,

@@ -1,4 +1,4 @@
-/** Simulates a full disk. A node loads this file with `--import little-room.js?while=FILE`, and sees a full disk while FILE exists. */
+/** Simulates a full disk. A node loads this file with `--import little-room.ts?while=FILE`, and sees a full disk while FILE exists. */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 

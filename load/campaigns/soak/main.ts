@@ -27,7 +27,7 @@ import { Throttle } from "./throttle.ts";
 
 const FEATURES = new URL("./features/", import.meta.url);
 const FEATURE_NAMES = readdirSync(FEATURES).flatMap((file) =>
-  file.endsWith(".js") ? basename(file, ".js") : [],
+  file.endsWith(".ts") ? basename(file, ".ts") : [],
 );
 /**
  * The time limit for everything but the load itself: the initial fill, the last checks and the closing
@@ -135,7 +135,7 @@ class Soak {
     const random = seededRandom(seed + 1);
     for (const name of this.#plan.features) {
       const stage = await this.#stageFor(name, random);
-      const { begin } = (await import(new URL(`${name}.js`, FEATURES).href)) as { begin: Begin };
+      const { begin } = (await import(new URL(`${name}.ts`, FEATURES).href)) as { begin: Begin };
       this.#features.push({ name, stage, feature: await begin(stage) });
     }
     // Make this node the leader now. A first-time leader loads the code for bridges and webhooks, which would later look like a leak.

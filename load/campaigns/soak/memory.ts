@@ -1,7 +1,7 @@
 /** Reads a node's live memory from outside. On a signal, probe.ts collects garbage in the node and prints the figures. */
 import type { Child } from "../../lib/children.ts";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
-import { builtFile } from "../../lib/paths.ts";
+import { sourceFile } from "../../lib/paths.ts";
 
 export interface Memory {
   /** The size of the heap, excluding `codeMiB`. */
@@ -21,7 +21,7 @@ const ANSWER_TIMEOUT_MS = 10_000;
 
 /** Returns the Node.js options that load the memory probe into a node. */
 export function probeArgs(): readonly string[] {
-  return ["--expose-gc", "--import", builtFile("load", "campaigns", "soak", "probe.js")];
+  return ["--expose-gc", "--import", sourceFile("load", "campaigns", "soak", "probe.ts")];
 }
 
 function memoryIn(line: string): Memory | undefined {

@@ -56,7 +56,7 @@ export async function startSite(directory: string, program?: string): Promise<Si
     },
   });
   const clocks = new WallClocks(directory);
-  const littleRoom = new URL("little-room.js", import.meta.url);
+  const littleRoom = new URL("little-room.ts", import.meta.url);
   littleRoom.searchParams.set("while", fullDiskFile(directory));
   const nodeArgs = [...probeArgs(), ...clocks.nodeArgs, "--import", littleRoom.href];
   const cluster = await Cluster.start({ size: MEMBERS, testbed, flags: FLAGS, nodeArgs });

@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../lib/children.ts";
-import { builtFile } from "../../lib/paths.ts";
+import { sourceFile } from "../../lib/paths.ts";
 import type { Address } from "../../lib/server.ts";
 import { MQTTJS_TESTS } from "../deviations.ts";
 import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.ts";
@@ -20,7 +20,7 @@ const FAILS_ANYWAY = "fails on this machine with its own server, too";
 /** Runs one test file against `broker`, or against the tests' own mock server if that is null. */
 async function runFile(checkout: string, file: string, broker: Address | null): Promise<Outcomes> {
   const outcomes = new Outcomes();
-  const args = [builtFile("load", "conformance", "mqttjs", "gateway.js"), join("test", "node", file)];
+  const args = [sourceFile("load", "conformance", "mqttjs", "gateway.ts"), join("test", "node", file)];
   const address = broker === null ? "" : `${broker.host}:${broker.port}`;
   const child = await Child.start(process.execPath, args, {
     cwd: checkout,

@@ -15,7 +15,7 @@ export function packageRoot(): string | null {
 }
 
 /**
- * Returns the source of a script without imports, built by build/bundle.js. Call it at startup, because an
+ * Returns the source of a script without imports, built by build/bundle.ts. Call it at startup, because an
  * upgrade may remove the files while the node runs.
  */
 export function bundledScript(name: "hash-worker" | "maintenance-worker" | "schema-validator"): Buffer {

@@ -9,7 +9,6 @@ import { asError } from "../../../common/errors.ts";
 import { formatBytes } from "../../../common/format.ts";
 import { nodeDisk } from "../../../common/node-disk.ts";
 import { AUTOMATIC, type GivenMemory, limits, memoryLimitOf } from "../../base/limits/limits.ts";
-import { loadArgon2 } from "../../base/runtime/argon2-binary.ts";
 import { givenMemory } from "../../base/runtime/given-memory.ts";
 import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.ts";
 import type { ServeConfig } from "../../config/config.ts";
@@ -32,18 +31,11 @@ export const bad = (text: string): Finding => ({ verdict: "bad", text });
 
 const MIB = 1024 * 1024;
 const FLEET_MEMORY_BYTES = 512 * MIB;
-/** The minimum Node.js version as major and minor. It must match `engines` in package.json. */
-const NODE_MIN = [20, 15] as const;
 
-const program: Examination = async () => {
-  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  const isNew = major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1]);
-  const text = `Node ${process.versions.node}`;
-  return [
-    isNew ? good(text) : bad(`${text}: ${NODE_MIN.join(".")} or newer is needed`),
-    zoneDataFinding(process.versions["tz"], Date.now()),
-  ];
-};
+const program: Examination = async () => [
+  good(`Node ${process.versions.node}`),
+  zoneDataFinding(process.versions["tz"], Date.now()),
+];
 
 /** Judges the `version` of Node's time zone data, such as 2026a. A new one appears a few times each year. */
 export function zoneDataFinding(version: string | undefined, nowMs: number): Finding {
@@ -55,19 +47,14 @@ export function zoneDataFinding(version: string | undefined, nowMs: number): Fin
     : good(text);
 }
 
-const binaries: Examination = async () => [
-  binaryFinding("LMDB, the state store", loadLmdb),
-  binaryFinding("Argon2, the password hash", loadArgon2),
-];
-
-function binaryFinding(name: string, load: () => unknown): Finding {
+const binaries: Examination = async () => {
   try {
-    load();
-    return good(`${name}, loads`);
+    loadLmdb();
+    return [good("LMDB, the state store, loads")];
   } catch (error) {
-    return bad(asError(error).message);
+    return [bad(asError(error).message)];
   }
-}
+};
 
 const memory: Examination = async () => [memoryFinding(givenMemory())];
 

@@ -7,7 +7,6 @@ import { asError } from "../../../common/errors.ts";
 import { RateLimitedLog } from "../../../common/rate-limited-log.ts";
 import { JangadaError } from "../../base/errors.ts";
 import { authenticationLimits } from "../../base/limits/limits.ts";
-import { loadArgon2 } from "../../base/runtime/argon2-binary.ts";
 import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 import type { Logger } from "../../base/runtime/logger.ts";
 import { threadProgram } from "../../base/runtime/package.ts";
@@ -20,7 +19,6 @@ interface Caller {
 
 export class HashThread {
   readonly #program = threadProgram("hash");
-  readonly #argon2Path = loadArgon2();
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
   readonly #callers: Caller[] = [];
@@ -59,12 +57,7 @@ export class HashThread {
   #start(): Worker {
     // Do not inherit the process's options, so that modules preloaded for the node do not also run in this
     // thread.
-    const worker = new Worker(this.#program, {
-      eval: true,
-      execArgv: [],
-      env: {},
-      workerData: this.#argon2Path,
-    });
+    const worker = new Worker(this.#program, { eval: true, execArgv: [], env: {} });
     worker.on("message", (digest: Uint8Array) => {
       if (worker !== this.#worker) return;
       this.#callers.shift()?.resolve(digest);

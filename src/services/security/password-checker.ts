@@ -13,8 +13,8 @@ import type { HashThread } from "./hash-thread.ts";
 import {
   chosenHash,
   costMsOf,
+  digestOf,
   type HashParameters,
-  nativeDigest,
   type PasswordHash,
   parseHash,
 } from "./passwords.ts";
@@ -179,5 +179,5 @@ function hashedPart(hash: string, password: Uint8Array): Uint8Array {
 
 function fitsAtOnce(hash: PasswordHash | null, password: Uint8Array): boolean {
   if (hash === null || hash.recipe.scheme === "argon2id") return false;
-  return timingSafeEqual(nativeDigest(hash.recipe, password), hash.digest);
+  return timingSafeEqual(digestOf(hash.recipe, password), hash.digest);
 }

@@ -3,15 +3,14 @@
  * user-chosen passwords. It also reads mosquitto's `$6$` (salted SHA-512, unrelated to crypt(3)) and `$7$`
  * (PBKDF2 with SHA-512).
  */
-import { createHash, pbkdf2Sync, randomBytes } from "node:crypto";
+import { argon2Sync, createHash, pbkdf2Sync, randomBytes } from "node:crypto";
 import { authenticationLimits } from "../../base/limits/limits.ts";
 
 /** The parameters of a password hash: its algorithm, salt and cost. */
-export type HashParameters = NativeHashParameters | Argon2Parameters;
-
-type NativeHashParameters =
+export type HashParameters =
   | { readonly scheme: "sha256" | "sha512"; readonly salt: Uint8Array }
-  | { readonly scheme: "pbkdf2"; readonly salt: Uint8Array; readonly rounds: number };
+  | { readonly scheme: "pbkdf2"; readonly salt: Uint8Array; readonly rounds: number }
+  | Argon2Parameters;
 
 interface Argon2Parameters {
   readonly scheme: "argon2id";
@@ -44,7 +43,7 @@ const ARGON2 = new RegExp(
   `^\\$argon2id\\$v=19\\$m=${NUMBER},t=${NUMBER},p=${NUMBER}\\$(${BASE64}{11,86})\\$(${BASE64}{22}|${BASE64}{43}|${BASE64}{86})$`,
 );
 
-const UNSALTED: NativeHashParameters = { scheme: "sha256", salt: new Uint8Array() };
+const UNSALTED: HashParameters = { scheme: "sha256", salt: new Uint8Array() };
 
 const bytesOf = (text = ""): Buffer => Buffer.from(text, "base64");
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64").replaceAll("=", "");
@@ -94,11 +93,11 @@ export function isPasswordHash(text: string): boolean {
  */
 export function generatePassword(): { readonly password: string; readonly hash: string } {
   const password = randomBytes(16).toString("hex");
-  return { password, hash: `$sha256$${textOf(nativeDigest(UNSALTED, Buffer.from(password)))}` };
+  return { password, hash: `$sha256$${textOf(digestOf(UNSALTED, Buffer.from(password)))}` };
 }
 
 /** Hashes a user-chosen password with argon2id, using 19 MiB and two passes. */
-export async function chosenHash(digestOf: (recipe: HashParameters) => Promise<Uint8Array>): Promise<string> {
+export async function chosenHash(compute: (recipe: HashParameters) => Promise<Uint8Array>): Promise<string> {
   const recipe: HashParameters = {
     scheme: "argon2id",
     salt: randomBytes(16),
@@ -108,11 +107,18 @@ export async function chosenHash(digestOf: (recipe: HashParameters) => Promise<U
     digestBytes: 32,
   };
   const { kib, passes, lanes, salt } = recipe;
-  return `$argon2id$v=19$m=${kib},t=${passes},p=${lanes}$${textOf(salt)}$${textOf(await digestOf(recipe))}`;
+  return `$argon2id$v=19$m=${kib},t=${passes},p=${lanes}$${textOf(salt)}$${textOf(await compute(recipe))}`;
 }
 
-/** Computes a SHA or PBKDF2 password digest synchronously, on the calling thread. */
-export function nativeDigest(recipe: NativeHashParameters, password: Uint8Array): Uint8Array {
+/**
+ * Computes a password's digest on the calling thread. The asynchronous functions would run in Node's thread pool,
+ * which writes the Raft log.
+ */
+export function digestOf(recipe: HashParameters, password: Uint8Array): Uint8Array {
+  if (recipe.scheme === "argon2id") {
+    const { salt: nonce, kib: memory, passes, lanes: parallelism, digestBytes: tagLength } = recipe;
+    return argon2Sync("argon2id", { message: password, nonce, memory, passes, parallelism, tagLength });
+  }
   if (recipe.scheme === "pbkdf2") return pbkdf2Sync(password, recipe.salt, recipe.rounds, 64, "sha512");
   return createHash(recipe.scheme).update(password).update(recipe.salt).digest();
 }

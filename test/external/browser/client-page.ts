@@ -10,7 +10,6 @@ const PAGE = `<!doctype html>
   {
     "imports": {
       "@jangada/client": "/client/index.js",
-      "eventsource-parser": "/eventsource-parser/index.js",
       "mqtt": "/mqtt/mqtt.esm.js"
     }
   }
@@ -20,8 +19,7 @@ const PAGE = `<!doctype html>
 /** Serves the page at `/` and its modules, on a port of its own. */
 export async function serveClientPage(): Promise<{ readonly server: Server; readonly origin: string }> {
   const roots: Readonly<Record<string, string>> = {
-    client: join(builtFile("pages", "assets", "js", "src", "index.js"), ".."),
-    "eventsource-parser": join(repositoryRoot(), "node_modules", "eventsource-parser", "dist"),
+    client: builtFile("client"),
     mqtt: join(repositoryRoot(), "node_modules", "mqtt", "dist"),
   };
   const server = createServer((request, response) => {

@@ -7,7 +7,7 @@ import { deferred } from "../../support/deferred.ts";
 import { until } from "../../support/until.ts";
 
 /** The paths of the pages and modules that `serveClientPage` serves. All other paths belong to the node. */
-const SITE_PATH = /^\/($|\/|client\/|eventsource-parser\/|favicon)/;
+const SITE_PATH = /^\/($|\/|client\/|favicon)/;
 
 /** The point at which a write is held: its preflight, its request before the node gets it, or the node's response. */
 export type Stage = "preflight" | "request" | "response";

@@ -13,7 +13,7 @@ describe("the upgrade campaign", () => {
     await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
     const said = await run(
       "node",
-      ["dist/load/campaigns/upgrade/main.js", "--only", "leader-first", "--seed", "1"],
+      ["load/campaigns/upgrade/main.ts", "--only", "leader-first", "--seed", "1"],
       {},
       COMMAND_MS_MAX,
     );
@@ -25,7 +25,7 @@ describe("the upgrade campaign", () => {
     await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
     const said = await run(
       "node",
-      ["dist/load/campaigns/upgrade/main.js", "--only", "rollback", "--seed", "1"],
+      ["load/campaigns/upgrade/main.ts", "--only", "rollback", "--seed", "1"],
       {},
       COMMAND_MS_MAX,
     );
@@ -37,7 +37,7 @@ describe("the upgrade campaign", () => {
   it("fails if the old build does not exist", async () => {
     const command = run(
       "node",
-      ["dist/load/campaigns/upgrade/main.js", "--old", "no-such-build"],
+      ["load/campaigns/upgrade/main.ts", "--old", "no-such-build"],
       {},
       COMMAND_MS_MAX,
     );

@@ -40,7 +40,7 @@ describe("the server", () => {
         join(project, "node_modules/jangada/dist/THIRD-PARTY-LICENSES.txt"),
         "utf8",
       );
-      for (const name of ["fastify", "lmdb", "@node-rs/argon2", "preact"])
+      for (const name of ["fastify", "lmdb", "preact"])
         expect(licences).toContain(readText(`node_modules/${name}/LICENSE`).trim());
     },
   );
@@ -91,19 +91,11 @@ describe("the server", () => {
     );
   });
 
-  it("declares the native binaries of the bundled lmdb, and those of Argon2 for the same platforms", () => {
+  it("declares the native binaries of the bundled lmdb, except that of 32-bit Arm", () => {
     const binariesOf = (folder: string): Record<string, string> =>
       JSON.parse(readText(`${folder}package.json`)).optionalDependencies;
-    const lmdb = binariesOf("node_modules/lmdb/");
-    const argon2 = Object.keys(lmdb).flatMap((name) => {
-      const platform = new RegExp(`^${name.replace("@lmdb/lmdb", "@node-rs/argon2")}(-|$)`);
-      const found = Object.entries(binariesOf("node_modules/@node-rs/argon2/")).filter(([one]) =>
-        platform.test(one),
-      );
-      expect(found, name).not.toEqual([]);
-      return found;
-    });
-    expect(binariesOf("")).toEqual({ ...lmdb, ...Object.fromEntries(argon2) });
+    const { "@lmdb/lmdb-linux-arm": _withoutNode26, ...lmdb } = binariesOf("node_modules/lmdb/");
+    expect(binariesOf("")).toEqual(lmdb);
   });
 });
 
@@ -132,7 +124,7 @@ describe("the release script", () => {
     ["--out there --only rpm", 'no part "rpm"'],
     ["--out there --only npm --publish", "--publish builds nothing"],
   ])("fails with an explanation when given the invalid options '%s'", async (options, complaint) => {
-    await expect(sh(checkout, `node build/release.js ${options}`)).rejects.toThrow(complaint);
+    await expect(sh(checkout, `node build/release.ts ${options}`)).rejects.toThrow(complaint);
   });
 });
 
@@ -165,7 +157,7 @@ it.each(sample(["its package"], ["its package", "a git address"]))(
       project,
       `${tool("esbuild")} app.ts --bundle --format=esm --outdir=esbuild && ${tool("vite")} build`,
     );
-    for (const app of ["tsc/app.js", "esbuild/app.js", "dist/assets/index-*.js"])
+    for (const app of ["tsc/app.js", "esbuild/app.ts", "dist/assets/index-*.js"])
       expect(await sh(project, `node ${app}`)).toBe("hello");
   },
 );

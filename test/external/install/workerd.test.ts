@@ -74,7 +74,7 @@ describe.each([
   async function start() {
     const node = await autoClose(startTestNode());
     const proxy = await startProxy(node.url);
-    const client = builtFile("pages", "assets", "js", "src", "index.js");
+    const client = builtFile("client", "index.js");
     const worker = await autoClose(
       startWorker(project, { source: sourceOf(proxy.url, options), client, compatibilityDate }),
     );

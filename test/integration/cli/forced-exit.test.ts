@@ -2,7 +2,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { builtFile } from "../../../load/lib/paths.ts";
+import { sourceFile } from "../../../load/lib/paths.ts";
 import { PATIENCE_MS } from "../../support/until.ts";
 import { emptyFolder } from "./pseudo-terminal.ts";
 
@@ -13,7 +13,7 @@ function exitWhileOpening(path: string) {
     const { forceExit } = await import(process.argv[1]);
     open(process.argv[2], "r", () => undefined);
     await forceExit(1);`;
-  const args = ["--input-type=module", "--eval", script, builtFile("src/cli/serve/forced-exit.js"), path];
+  const args = ["--input-type=module", "--eval", script, sourceFile("src/cli/serve/forced-exit.ts"), path];
   const { status, signal } = spawnSync(process.execPath, args, { timeout: PATIENCE_MS });
   return { status, signal };
 }

@@ -1,6 +1,6 @@
 /** Helps to start node.ts, a test program that kills itself at a chosen place in the code (a crash point), and to parse its output. */
 import { withVariables } from "../../../load/campaigns/faults/tool-testbed.ts";
-import { builtFile } from "../../../load/lib/paths.ts";
+import { sourceFile } from "../../../load/lib/paths.ts";
 
 /** Says when a node must kill itself: on reaching the place in the code named `point` for the `ordinal`-th time. */
 export interface Aim {
@@ -8,7 +8,7 @@ export interface Aim {
   readonly ordinal: number;
 }
 
-export const program = (): string => builtFile("test", "integration", "crash-places", "node.js");
+export const program = (): string => sourceFile("test", "integration", "crash-places", "node.ts");
 
 /** Returns the command prefix that tells a node where to crash. The prefix is empty if `aim` is null. */
 export function launcherOf(aim: Aim | null): readonly string[] {

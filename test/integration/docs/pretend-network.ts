@@ -75,7 +75,7 @@ export function translated(text: string, ports: Ports, dist: string): string {
     .replace(/^nginx -p \/tmp/, "nginx -p . -g 'daemon off; pid nginx.pid; error_log stderr notice;'")
     .replace(
       /^npm run cluster$/,
-      `node ${dist}/load/local-cluster/main.js --mqtt-port ${ports.mqtt} --http-port ${ports.http} --peer-port ${ports.peer}`,
+      `node ${dist}/../load/local-cluster/main.ts --mqtt-port ${ports.mqtt} --http-port ${ports.http} --peer-port ${ports.peer}`,
     );
   const ofNode = /^npx jangada serve\b/.test(here) ? nodeFlags(here, ports) : here;
   return ofNode.replace(/(?<=^(?:\w+=\S+ )?)npx jangada\b/, `node ${dist}/jangada.js`);

@@ -7,7 +7,7 @@ import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { Child } from "../../../load/lib/children.ts";
-import { builtFile, repositoryRoot } from "../../../load/lib/paths.ts";
+import { repositoryRoot, sourceFile } from "../../../load/lib/paths.ts";
 import {
   delay,
   freePort,
@@ -51,7 +51,7 @@ export class Terminal {
     const bin = join(this.#directory, "bin");
     mkdirSync(bin);
     for (const name of STAND_INS) {
-      const file = builtFile("test", "integration", "docs", "stand-ins", `${name}.js`);
+      const file = sourceFile("test", "integration", "docs", "stand-ins", `${name}.ts`);
       writeFileSync(join(bin, name), `#!/bin/sh\nexec "${process.execPath}" "${file}" "$@"\n`, {
         mode: 0o755,
       });

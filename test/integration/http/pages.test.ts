@@ -1,5 +1,4 @@
 /** Tests the node's web pages: every referenced file is served, nothing is loaded from other hosts, and caching works. */
-import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RawConnection } from "../../support/raw-http.ts";
 import { startTestNode, type TestNode } from "../../support/test-node.ts";
@@ -14,10 +13,8 @@ afterAll(() => node.close());
 
 /** Returns the files that a page or module references. */
 function namedIn(text: string): string[] {
-  const named = text.matchAll(
-    /(?:href|src)="(assets\/[^"]+)"|"(\.\/assets\/[^"]+)"|from ?"(\.{1,2}\/[^"]+)"/g,
-  );
-  return [...named].map(([, attribute, mapped, imported]) => attribute ?? mapped ?? imported ?? "");
+  const named = text.matchAll(/(?:href|src)="(assets\/[^"]+)"|from ?"(\.{1,2}\/[^"]+)"/g);
+  return [...named].map(([, attribute, imported]) => attribute ?? imported ?? "");
 }
 
 it("every file that the dashboard needs is served with the right content type", async () => {
@@ -33,15 +30,13 @@ it("every file that the dashboard needs is served with the right content type", 
     );
     for (const name of namedIn(await answer.text())) waiting.push(new URL(name, url).href);
   }
-  expect(seen.size).toBeGreaterThan(30);
+  expect([...seen].filter((url) => url.endsWith(".js")).length).toBeGreaterThan(2);
 });
 
 describe("the page at /", () => {
   it("has a Content-Security-Policy that allows only its own scripts, and names no other host", async () => {
     const policy = (await fetch(node.url)).headers.get("content-security-policy") ?? "";
-    const script = /<script type="importmap">([\s\S]*?)<\/script>/.exec(html)?.[1] ?? "";
-    const hash = createHash("sha256").update(script).digest("base64");
-    expect(policy).toContain(`script-src 'self' 'sha256-${hash}'`);
+    expect(policy).toContain("script-src 'self';");
     expect(policy).toContain("default-src 'none'");
     expect(html).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
   });

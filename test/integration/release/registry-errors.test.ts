@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 
 // The build scripts are JavaScript, which the tests' compiler settings do not read.
 const { NOT_IN_OCI_REGISTRY } = await import(
-  new URL("../../../build/release/registries.js", import.meta.url).href
+  new URL("../../../build/release/registries.ts", import.meta.url).href
 );
 
 const printed = (reference: string, reason: string): string =>

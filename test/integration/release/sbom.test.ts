@@ -55,9 +55,9 @@ async function audit(node: string, vulnerable = "") {
 }
 
 it("the SBOM lists the libraries of the program, its threads and its pages, but no tool and nothing unused", () => {
-  for (const name of ["fastify", "find-my-way", "@coaty/consensus.raft", "@node-rs/argon2", "lmdb", "preact"])
+  for (const name of ["fastify", "find-my-way", "@coaty/consensus.raft", "lmdb", "preact"])
     expect(purls()).toContain(`pkg:npm/${name}@${installed(name)}`);
-  for (const name of ["npm/swagger-ui-dist", "generic/liblmdb", "generic/lz4", "cargo/argon2-rust"])
+  for (const name of ["npm/swagger-ui-dist", "generic/liblmdb", "generic/lz4"])
     expect(purls()).toContainEqual(expect.stringMatching(`^pkg:${name}@\\d+\\.\\d+\\.\\d+$`));
   expect(
     purls().filter((purl) => /\/(typescript|vitest|esbuild|aedes|rxjs|light-my-request)@/.test(purl)),

@@ -48,7 +48,7 @@ export function script(
   return new Promise((resolve) =>
     execFile(
       process.execPath,
-      [`build/${name}.js`, ...args],
+      [`build/${name}.ts`, ...args],
       { cwd, env: { ...process.env, ...env } },
       (error, out, err) => resolve({ code: Number(error?.code ?? 0), text: out + err }),
     ),

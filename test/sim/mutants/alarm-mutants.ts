@@ -2,7 +2,7 @@
 import type { Profile } from "../profile.ts";
 import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./mutant.ts";
 
-const FEATURE = "dist/src/state-machine/alarms";
+const FEATURE = "src/state-machine/alarms";
 const UNDUE = /alarms: .* is due/;
 
 /** Returns the conditions for runs with sensors, alarm rules and few other clients. */
@@ -37,7 +37,7 @@ export const ALARMS: readonly Mutant[] = [
   planted(
     "downtime counts as silence",
     "time in which the cluster could not hear is no silence",
-    edit(`${FEATURE}/uptime.js`, "this.#downMs += timeMs - lastMs;", ""),
+    edit(`${FEATURE}/uptime.ts`, "this.#downMs += timeMs - lastMs;", ""),
     /could not hear for [1-9]/,
     // Use a long alarm wait. A short wait starts again after each outage, which would hide the bug.
     { alarmWaitMs: 360_000 },
@@ -46,7 +46,7 @@ export const ALARMS: readonly Mutant[] = [
     ...planted(
       "a new leader goes unnoticed",
       "time without a leader is no silence",
-      edit(`${FEATURE}/rules/feature.js`, "alarms.noteOutage()", "undefined"),
+      edit(`${FEATURE}/rules/feature.ts`, "alarms.noteOutage()", "undefined"),
       /ms (early|after trouble)/,
       { strokeMs: 1_000 },
     ),
@@ -55,14 +55,14 @@ export const ALARMS: readonly Mutant[] = [
   planted(
     "a frozen leader goes unnoticed",
     "time in which the cluster could not hear is no silence",
-    edit(`${FEATURE}/uptime.js`, "lateMs > LATE_MS", "false"),
+    edit(`${FEATURE}/uptime.ts`, "lateMs > LATE_MS", "false"),
     /ms early/,
     { alarmWaitMs: 3_000 },
   ),
   planted(
     "the devices of a lost node get no time",
     "devices get time to come back",
-    edit(`${FEATURE}/alarms.js`, "this.#touchUptime().beginGrace(GRACE_MS, atMs);", ";"),
+    edit(`${FEATURE}/alarms.ts`, "this.#touchUptime().beginGrace(GRACE_MS, atMs);", ";"),
     /after trouble/,
     { hasEdges: true },
   ),
@@ -70,41 +70,41 @@ export const ALARMS: readonly Mutant[] = [
     "a watch's change is not stored",
     "each change is published once, whichever nodes die",
     edit(
-      `${FEATURE}/alarms.js`,
-      "if (isRecounted)\n            this.memory.chargeWatch(watch, 1);\n        this.touch(watch);",
-      'if (isRecounted)\n            this.memory.chargeWatch(watch, 1);\n        if (phase !== "raised") this.touch(watch);',
+      `${FEATURE}/alarms.ts`,
+      "if (isRecounted) this.memory.chargeWatch(watch, 1);\n    this.touch(watch);",
+      'if (isRecounted) this.memory.chargeWatch(watch, 1); if (phase !== "raised") this.touch(watch);',
     ),
     /\$alarms\/|another state/,
   ),
   planted(
     "an unreadable value clears",
     "a value that cannot be read neither raises nor clears",
-    edit(`${FEATURE}/criteria.js`, "isMet === false || null", "isMet !== true"),
+    edit(`${FEATURE}/criteria.ts`, "isMet === false || null", "isMet !== true"),
     UNDUE,
   ),
   planted(
     "a value between the thresholds clears",
     "with until, an alarm stays until that holds",
-    edit(`${FEATURE}/criteria.js`, '? "between"', '? "ends"'),
+    edit(`${FEATURE}/criteria.ts`, '? "between"', '? "ends"'),
     UNDUE,
   ),
   planted(
     "a muted rule raises what has waited",
     "a muted rule raises nothing",
-    edit(`${FEATURE}/alarms.js`, "Math.max(1, rule.mutedUntilMs, ", "Math.max(1, "),
+    edit(`${FEATURE}/alarms.ts`, "Math.max(1, rule.mutedUntilMs, ", "Math.max(1, "),
     /while it is muted/,
   ),
   planted(
     "a cleared alarm stays retained",
     "an alarm is retained while it is raised",
-    edit(`${FEATURE}/rules/alarm-commands.js`, "state.retained.delete(topic.id);", ""),
+    edit(`${FEATURE}/rules/alarm-commands.ts`, "state.retained.delete(topic.id);", ""),
     /are retained where/,
   ),
   planted(
     "a condition is raised only by another message",
     "one message is enough",
     edit(
-      `${FEATURE}/alarms.js`,
+      `${FEATURE}/alarms.ts`,
       "while (rule.first !== null && ",
       "while (rule.criteria.when === null && rule.first !== null && ",
     ),

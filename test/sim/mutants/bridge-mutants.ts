@@ -1,7 +1,7 @@
 /** Deliberate bugs in bridges, each of which the simulator must detect. */
 import { bridging, edit, type Mutant } from "./mutant.ts";
 
-const BRIDGE = "dist/src/services/consumers/bridge";
+const BRIDGE = "src/services/consumers/bridge";
 const OF_ONE_NODE = { nodes: 1, conditions: bridging() } as const;
 
 export const BRIDGES: readonly Mutant[] = [
@@ -9,7 +9,7 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: a message is acknowledged before its commit",
     rule: "what comes in is acknowledged after its commit",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/inbound.js`, "this.#waiting.add(waiting);", "acknowledge();"),
+    edits: edit(`${BRIDGE}/inbound.ts`, "this.#waiting.add(waiting);", "acknowledge();"),
     shows: /before its commit/,
   },
   {
@@ -17,7 +17,7 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "what comes in is acknowledged after its commit",
     nodes: 1,
     conditions: bridging({ hasFullDisks: true }),
-    edits: edit(`${BRIDGE}/inbound.js`, 'if (result.kind === "failed")', "if (false)"),
+    edits: edit(`${BRIDGE}/inbound.ts`, 'if (result.kind === "failed")', "if (false)"),
     shows: /before its commit/,
   },
   {
@@ -26,7 +26,7 @@ export const BRIDGES: readonly Mutant[] = [
     nodes: 1,
     conditions: bridging({ ceilings: { jobsMax: 3, delayedMessagesMax: 8 } }),
     edits: edit(
-      "dist/src/services/consumers/fills.js",
+      "src/services/consumers/fills.ts",
       "message.sessionNumber === sessionNumberOf(consumer)",
       "false",
     ),
@@ -37,7 +37,7 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "the other broker's PUBACK moves the cursor",
     ...OF_ONE_NODE,
     edits: edit(
-      `${BRIDGE}/outbound.js`,
+      `${BRIDGE}/outbound.ts`,
       "this.#queue.pop();",
       'this.#queue.pop(); if (message !== null) this.#parts.acks.add(ackOf(taken.lease, "done"));',
     ),
@@ -47,7 +47,7 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: the newest open message is sent first",
     rule: "each topic is sent in order",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/outbound.js`, "one.number - other.number", "other.number - one.number"),
+    edits: edit(`${BRIDGE}/outbound.ts`, "one.number - other.number", "other.number - one.number"),
     shows: /after a later one/,
   },
   {
@@ -55,7 +55,7 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "MQTT-3.3.4-7",
     ...OF_ONE_NODE,
     edits: edit(
-      `${BRIDGE}/outbound.js`,
+      `${BRIDGE}/outbound.ts`,
       "this.#window < this.#parts.sendMax",
       "this.#window <= this.#parts.sendMax",
     ),
@@ -65,7 +65,7 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: one lost connection makes a dead letter",
     rule: "an outage is a backlog",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/poison-message-detector.js`, "Math.max(ENDS_MIN, settings.maxAttempts)", "1"),
+    edits: edit(`${BRIDGE}/poison-message-detector.ts`, "Math.max(ENDS_MIN, settings.maxAttempts)", "1"),
     shows: /as dead, which its endpoint never said/,
   },
 ];

@@ -1,4 +1,4 @@
-/** Copies the built program to a separate directory, and edits the copy to add a deliberate bug. */
+/** Copies the source to a separate directory, and edits the copy to add a deliberate bug. */
 import {
   cpSync,
   existsSync,
@@ -16,8 +16,17 @@ import type { Edit, Mutant } from "./mutant.ts";
 /** The npm scope of the consensus engine, which is the only dependency that a planted bug may change. */
 const SCOPE = "@coaty";
 const PACKAGE = "consensus.raft";
-/** The folders and files of dist/ that the simulator loads. */
-const SIMULATED = ["clients", "cluster", "common", "load", "src", "test", "schema-validator.cjs"];
+/** The folders and files that the simulator loads. */
+const SIMULATED = [
+  "clients",
+  "cluster",
+  "common",
+  "load",
+  "src",
+  "test",
+  "package.json",
+  "dist/schema-validator.cjs",
+];
 
 /** The location of a changed program's simulator, and a function that deletes the copy. */
 export interface ChangedProgram {
@@ -42,7 +51,7 @@ function provideModules(root: string, to: string, isEngineChanged: boolean): voi
   }
 }
 
-/** Returns an error line for each of the mutant's search texts that does not occur exactly once in the built program. */
+/** Returns an error line for each of the mutant's search texts that does not occur exactly once in the source. */
 export function mismatches({ edits }: Mutant): string[] {
   return edits.flatMap(({ file, find }) => {
     const path = join(repositoryRoot(), file);
@@ -57,21 +66,16 @@ function apply(base: string, { file, find, replace }: Edit): void {
   writeFileSync(path, readFileSync(path, "utf8").split(find).join(replace));
 }
 
-/** Copies the built program and applies the mutant's edits. Check the mutant with `mismatches` first. */
+/** Copies the source and applies the mutant's edits. Check the mutant with `mismatches` first. */
 export function changedProgram({ edits }: Mutant): ChangedProgram {
   const root = repositoryRoot();
   const base = temporaryDirectory("mutant");
-  for (const name of SIMULATED)
-    cpSync(join(root, "dist", name), join(base, "dist", name), {
-      recursive: true,
-      filter: (path) => !path.endsWith(".map"),
-    });
-  cpSync(join(root, "package.json"), join(base, "package.json"));
+  for (const name of SIMULATED) cpSync(join(root, name), join(base, name), { recursive: true });
   provideModules(
     root,
     join(base, "node_modules"),
     edits.some(({ file }) => file.startsWith("node_modules/")),
   );
   for (const change of edits) apply(base, change);
-  return { directory: join(base, "dist", "test", "sim", "runner"), remove: () => removeDirectory(base) };
+  return { directory: join(base, "test", "sim", "runner"), remove: () => removeDirectory(base) };
 }

@@ -1,7 +1,7 @@
 /** Deliberate bugs in how a member handles a data directory that was restored from a copy. The simulator must detect each. */
 import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.ts";
 
-const COPY_GUARD = "dist/cluster/copy-guard.js";
+const COPY_GUARD = "cluster/copy-guard.ts";
 const RULE = "docs/operations/cluster.md: a copy does not vote until the others show that this is safe";
 const LOST_ENTRIES = /has committed log entries|applies another entry/;
 

@@ -2,7 +2,7 @@
 import { defaultRetention, type Profile } from "../profile.ts";
 import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
-const SIZE_LIMIT = "dist/src/services/retention/size-limit.js";
+const SIZE_LIMIT = "src/services/retention/size-limit.ts";
 
 /** Returns the conditions for runs with a camera, on shared disks and with the default retention settings. */
 export function withDefaults(more: Partial<Profile> = {}): Conditions {
@@ -58,7 +58,7 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: such a consumer loses nothing",
     nodes: 1,
     conditions: withDefaults({ hasAbandonedQueue: true }),
-    edits: edit("dist/src/services/retention/needed-messages.js", "if (isLossless)", "if (false)"),
+    edits: edit("src/services/retention/needed-messages.ts", "if (isLossless)", "if (false)"),
     shows: /a consumer that workers pull waits for it/,
   },
   {
@@ -66,7 +66,7 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: publishes to its topics fail",
     nodes: 1,
     conditions: withDefaults({ hasAbandonedQueue: true }),
-    edits: edit("dist/src/state-machine/retention/full-backlogs.js", "this.size === 0", "true"),
+    edits: edit("src/state-machine/retention/full-backlogs.ts", "this.size === 0", "true"),
     shows: /takes a message although its backlog is full/,
   },
 ];

@@ -1,9 +1,9 @@
 /** Deliberate bugs in the feed from members to their edges, each of which the simulator must detect. */
 import { edit, type Mutant, withEdges } from "./mutant.ts";
 
-const FEED_OF_ONE = "dist/src/replica/feed/feed.js";
-const UPLINK = "dist/src/replica/feed/uplink.js";
-const EDGE_CORE = "dist/src/node/edge-core.js";
+const FEED_OF_ONE = "src/replica/feed/feed.ts";
+const UPLINK = "src/replica/feed/uplink.ts";
+const EDGE_CORE = "src/node/edge-core.ts";
 const SAME_STATE = "an edge has the state of the members";
 const STAYS = "the clients of an edge stay connected through a change of member";
 
@@ -16,7 +16,7 @@ export const FEED: readonly Mutant[] = [
     // The second edit removes an assertion in the edge, which would otherwise stop the edge before the bug shows.
     edits: [
       ...edit(FEED_OF_ONE, '"" ? null : hello.index;', '"" ? null : hello.index + 1;'),
-      ...edit("dist/src/replica/feed/mirror.js", "index === machine.appliedIndex + 1", "true"),
+      ...edit("src/replica/feed/mirror.ts", "index === machine.appliedIndex + 1", "true"),
     ],
     shows: /another state|was seen before|after \d+$|applied out of turn/,
   },
@@ -42,7 +42,7 @@ export const FEED: readonly Mutant[] = [
     nodes: 1,
     conditions: withEdges({ hostileMs: 2_000, tabs: 8 }, { apart: 1, workers: 0, strokeMs: 5_000 }),
     edits: [
-      ...edit("dist/src/node/serving.js", "isSameOwner(effect.of, sessions.owner)", "false"),
+      ...edit("src/node/serving.ts", "isSameOwner(effect.of, sessions.owner)", "false"),
       ...edit(EDGE_CORE, "listener.onForgotten();", "{}"),
     ],
     shows: /is open, and not present/,
@@ -53,7 +53,7 @@ export const FEED: readonly Mutant[] = [
     nodes: 1,
     conditions: withEdges({ subscribers: 4 }, { recentBytesMax: 0 }),
     edits: edit(
-      "dist/src/replica/feed/mirror-store.js",
+      "src/replica/feed/mirror-store.ts",
       "?.newestPosition ?? 0) > after",
       "?.newestPosition ?? 0) > after + 1",
     ),
@@ -72,7 +72,7 @@ export const FEED: readonly Mutant[] = [
     rule: STAYS,
     nodes: 3,
     conditions: withEdges({ hostileMs: 1_000 }),
-    edits: edit("dist/src/replica/feed/edge-list.js", "names.has(name)", "false"),
+    edits: edit("src/replica/feed/edge-list.ts", "names.has(name)", "false"),
     shows: /does not stay connected/,
   },
   {
@@ -88,7 +88,7 @@ export const FEED: readonly Mutant[] = [
     rule: "the wills and presences of a dead edge end",
     nodes: 1,
     conditions: withEdges(),
-    edits: edit("dist/src/node/maintenance.js", "group.edges.isVouchedFor(node)", "true"),
+    edits: edit("src/node/maintenance.ts", "group.edges.isVouchedFor(node)", "true"),
     shows: /does not forget/,
   },
   {
@@ -97,7 +97,7 @@ export const FEED: readonly Mutant[] = [
     nodes: 1,
     conditions: withEdges(),
     edits: edit(
-      "dist/src/state-machine/sessions/rules/node-commands.js",
+      "src/state-machine/sessions/rules/node-commands.ts",
       "state.origins.forget(command.node);",
       "",
     ),

@@ -2,8 +2,8 @@
 import { oneGroup } from "../groups/conditions.ts";
 import { edit, type Mutant } from "./mutant.ts";
 
-const SHARES = "dist/src/state-machine/shared-subscriptions";
-const DELIVERY = "dist/src/protocols/mqtt/delivery";
+const SHARES = "src/state-machine/shared-subscriptions";
+const DELIVERY = "src/protocols/mqtt/delivery";
 const INNOCENT = /rule 4: .* which is innocent/;
 const LOST = /rules 1 and 2: .* does not deliver/;
 
@@ -13,7 +13,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "while nothing succeeds, nothing is set aside",
     nodes: 1,
     conditions: oneGroup({ troubles: ["outages"], receiveMax: 1 }),
-    edits: edit(`${SHARES}/suspects.js`, "return round > this.#provenRound;", "return false;"),
+    edits: edit(`${SHARES}/suspects.ts`, "return round > this.#provenRound;", "return false;"),
     shows: INNOCENT,
   },
   {
@@ -23,11 +23,11 @@ export const GROUPS: readonly Mutant[] = [
     conditions: oneGroup({ troubles: ["poison", "absences"] }),
     edits: [
       ...edit(
-        `${SHARES}/suspects.js`,
+        `${SHARES}/suspects.ts`,
         "const DISCONNECTS_HELD_BACK = 2;",
         "const DISCONNECTS_HELD_BACK = 99;",
       ),
-      ...edit(`${SHARES}/deliveries.js`, "if (isAlone)", "if (true)"),
+      ...edit(`${SHARES}/deliveries.ts`, "if (isAlone)", "if (true)"),
     ],
     shows: INNOCENT,
   },
@@ -36,7 +36,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a message becomes a dead letter at the third disconnect at which it was alone",
     nodes: 1,
     conditions: oneGroup({ troubles: ["poison"] }),
-    edits: edit(`${SHARES}/suspects.js`, "STRIKES_MAX = 3;", "STRIKES_MAX = 2;"),
+    edits: edit(`${SHARES}/suspects.ts`, "STRIKES_MAX = 3;", "STRIKES_MAX = 2;"),
     shows: INNOCENT,
   },
   {
@@ -45,7 +45,7 @@ export const GROUPS: readonly Mutant[] = [
     nodes: 1,
     conditions: oneGroup({ scenarios: ["poison"] }),
     edits: edit(
-      `${SHARES}/suspects.js`,
+      `${SHARES}/suspects.ts`,
       "const DISCONNECTS_HELD_BACK = 2;",
       "const DISCONNECTS_HELD_BACK = 1e9;",
     ),
@@ -56,7 +56,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a backlog is bounded by the disk",
     nodes: 1,
     conditions: oneGroup({ troubles: ["absences"], queueMax: 4 }),
-    edits: edit(`${SHARES}/stored-backlog.js`, "this.#after = position - 1;", "this.#after = position;"),
+    edits: edit(`${SHARES}/stored-backlog.ts`, "this.#after = position - 1;", "this.#after = position;"),
     shows: LOST,
   },
   {
@@ -64,7 +64,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a backlog falls under the same retention rules as a session's",
     nodes: 1,
     conditions: oneGroup({ troubles: ["denials"], retentionAgeMs: 500 }),
-    edits: edit(`${SHARES}/group-cursors.js`, "need(bookmark, true);", ";"),
+    edits: edit(`${SHARES}/group-cursors.ts`, "need(bookmark, true);", ";"),
     shows: /does not deliver/,
   },
   {
@@ -73,7 +73,7 @@ export const GROUPS: readonly Mutant[] = [
     nodes: 1,
     conditions: oneGroup({ troubles: ["denials"] }),
     edits: edit(
-      `${SHARES}/stored-backlog.js`,
+      `${SHARES}/stored-backlog.ts`,
       "const hasBookmark =",
       "if (audience.isEmpty) return;\nconst hasBookmark =",
     ),
@@ -85,9 +85,9 @@ export const GROUPS: readonly Mutant[] = [
     nodes: 1,
     conditions: oneGroup({ troubles: ["denials", "absences"], receiveMax: 1, workMs: 20 }),
     edits: [
-      ...edit(`${DELIVERY}/shared-source.js`, "access.permissions.mayRead(message.topic.name)", "true"),
+      ...edit(`${DELIVERY}/shared-source.ts`, "access.permissions.mayRead(message.topic.name)", "true"),
       ...edit(
-        `${DELIVERY}/sender.js`,
+        `${DELIVERY}/sender.ts`,
         "!this.#options.access.permissions.mayRead(message.topic.name)",
         "false",
       ),
@@ -99,7 +99,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "an operator can name a group's workers",
     nodes: 1,
     conditions: oneGroup({ namedUser: "ann" }),
-    edits: edit(`${SHARES}/admission.js`, "workers.length === 0 ||", "true ||"),
+    edits: edit(`${SHARES}/admission.ts`, "workers.length === 0 ||", "true ||"),
     shows: /is not a named worker/,
   },
   {
@@ -107,7 +107,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a deny rule on some of a group's topics does not stop the others",
     nodes: 1,
     conditions: oneGroup({ troubles: ["denials", "absences"], levels: null }),
-    edits: edit(`${SHARES}/dispatcher.js`, "if (audience.isEmpty ||", "if (audience.isEmpty) return;\nif ("),
+    edits: edit(`${SHARES}/dispatcher.ts`, "if (audience.isEmpty ||", "if (audience.isEmpty) return;\nif ("),
     shows: /rule 3/,
   },
   {
@@ -115,7 +115,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a slow worker holds up only its own keys",
     nodes: 1,
     conditions: oneGroup({ scenarios: ["stuck worker"], queueMax: 4 }),
-    edits: edit(`${SHARES}/waiting-queue.js`, "4 * order.loadMin < this.quota", "false"),
+    edits: edit(`${SHARES}/waiting-queue.ts`, "4 * order.loadMin < this.quota", "false"),
     shows: /beside a stuck worker/,
   },
   {
@@ -123,7 +123,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a key's messages arrive in order",
     nodes: 1,
     conditions: oneGroup({ troubles: ["denials", "absences"], levels: 2, queueMax: 4 }),
-    edits: edit(`${SHARES}/bookmarks.js`, "if (bookmark.position < position)", "if (false)"),
+    edits: edit(`${SHARES}/bookmarks.ts`, "if (bookmark.position < position)", "if (false)"),
     shows: /key order/,
   },
   {
@@ -132,7 +132,7 @@ export const GROUPS: readonly Mutant[] = [
     nodes: 1,
     conditions: oneGroup({ troubles: ["rejections"] }),
     edits: edit(
-      `${DELIVERY}/reporter.js`,
+      `${DELIVERY}/reporter.ts`,
       "!this.#setAside(exchange.source, exchange.position, reason)",
       "true",
     ),
@@ -143,7 +143,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "whatever ends a group is counted",
     nodes: 1,
     conditions: oneGroup({ scenarios: ["end"], queueMax: 4 }),
-    edits: edit(`${SHARES}/shared-group.js`, "let dropped = this.stored.messages;", "let dropped = 0;"),
+    edits: edit(`${SHARES}/shared-group.ts`, "let dropped = this.stored.messages;", "let dropped = 0;"),
     shows: /rule 6: .* has ended with/,
   },
   {
@@ -151,7 +151,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "the counts stay visible after the group has gone",
     nodes: 1,
     conditions: oneGroup({ scenarios: ["removal"] }),
-    edits: edit(`${SHARES}/group-table.js`, "outcomes.dropped === NOTHING_DROPPED &&", ""),
+    edits: edit(`${SHARES}/group-table.ts`, "outcomes.dropped === NOTHING_DROPPED &&", ""),
     shows: /rule 6: .* shows 0 dropped/,
   },
   {
@@ -159,7 +159,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "a group continues after the position of a seek",
     nodes: 1,
     conditions: oneGroup({ scenarios: ["late start"] }),
-    edits: edit(`${SHARES}/stored-backlog.js`, "this.#after = after;", "this.#after = after + 1;"),
+    edits: edit(`${SHARES}/stored-backlog.ts`, "this.#after = after;", "this.#after = after + 1;"),
     shows: LOST,
   },
   {
@@ -167,7 +167,7 @@ export const GROUPS: readonly Mutant[] = [
     rule: "reliability 13: a snapshot gives the same state as replaying the log",
     nodes: 3,
     conditions: oneGroup({ troubles: ["poison", "outages"] }),
-    edits: edit(`${SHARES}/suspects.js`, "this.#round = reader.varint();", "reader.varint();"),
+    edits: edit(`${SHARES}/suspects.ts`, "this.#round = reader.varint();", "reader.varint();"),
     shows: /another state/,
   },
 ];

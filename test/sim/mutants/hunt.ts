@@ -2,8 +2,6 @@
  * Checks that the simulator detects one deliberately planted bug, by running seeds until one fails. The bug counts as
  * found only if the failure is the expected one, and the same seed passes without the bug.
  */
-import { join } from "node:path";
-import { repositoryRoot } from "../../../load/lib/paths.ts";
 import { Worker } from "../runner/crew.ts";
 import type { Assignment } from "../runner/worker.ts";
 import type { Mutant } from "./mutant.ts";
@@ -24,8 +22,6 @@ export interface Finding {
   readonly objection: string | null;
 }
 
-/** The directory of the unchanged simulator. */
-const SOUND_PROGRAM = join(repositoryRoot(), "dist", "test", "sim", "runner");
 /** Matches the report of a process that died or hung. Such a report does not count as a violated invariant. */
 const DEATH = /^(its process ended|hangs)/;
 
@@ -37,7 +33,7 @@ const HANG_MS = 60_000;
 const OTHERWISE_MAX = 20;
 
 async function objectionOfSound(assignment: Assignment): Promise<string | null> {
-  const sound = new Worker(SOUND_PROGRAM);
+  const sound = new Worker();
   const { result } = await sound.run(assignment);
   sound.end();
   return result.violation === null ? null : `the sound program breaks a rule there, too: ${result.violation}`;

@@ -2,8 +2,8 @@
 import type { Profile } from "../profile.ts";
 import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
-const ORDER = "dist/src/replica/eviction/eviction-order.js";
-const PROTECTIONS = "dist/src/state-machine/topics/rules/eviction.js";
+const ORDER = "src/replica/eviction/eviction-order.ts";
+const PROTECTIONS = "src/state-machine/topics/rules/eviction.ts";
 
 /** Returns the conditions for runs in which topics that are used once keep reaching `--max-topics`. */
 export function withJobTopics(more: Partial<Profile> = {}): Conditions {

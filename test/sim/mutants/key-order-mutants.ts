@@ -1,7 +1,7 @@
 /** Deliberate bugs in ordered shared subscriptions, each of which the simulator must detect. */
 import { type Conditions, edit, type Mutant, SHARE_MEMBERS, withEdges } from "./mutant.ts";
 
-const SHARES = "dist/src/state-machine/shared-subscriptions";
+const SHARES = "src/state-machine/shared-subscriptions";
 const WORKERS = { members: 4, ordersShare: true, hasOldBuilds: false } as const;
 
 /** In these runs, most clients are workers of one ordered shared subscription. */
@@ -14,7 +14,7 @@ export const KEY_ORDER: readonly Mutant[] = [
     rule: "a key moves only when its worker has acknowledged its messages or has left",
     nodes: 3,
     conditions: ORDERED_WORKERS,
-    edits: edit(`${SHARES}/key-order.js`, "return holder === null ||", "return true ||"),
+    edits: edit(`${SHARES}/key-order.ts`, "return holder === null ||", "return true ||"),
     shows: /key order: .* has not acknowledged/,
   },
   {
@@ -23,7 +23,7 @@ export const KEY_ORDER: readonly Mutant[] = [
     nodes: 1,
     conditions: ORDERED_WORKERS,
     edits: edit(
-      `${SHARES}/key-order.js`,
+      `${SHARES}/key-order.ts`,
       "lane.last !== null && lane.last.item.position < item.position",
       "lane.last !== null",
     ),
@@ -35,7 +35,7 @@ export const KEY_ORDER: readonly Mutant[] = [
     nodes: 1,
     conditions: ORDERED_WORKERS,
     edits: edit(
-      `${SHARES}/shared-member.js`,
+      `${SHARES}/shared-member.ts`,
       "isTaken(item) && !stayingKeys.has(item.keyHash)",
       "isTaken(item)",
     ),

@@ -2,7 +2,7 @@
 import type { Profile } from "../profile.ts";
 import { type Conditions, edit, type Mutant, withRules } from "./mutant.ts";
 
-const EVICTION = "dist/src/store/retention/eviction.js";
+const EVICTION = "src/store/retention/eviction.ts";
 const UNFAIR = /its topic has a size of/;
 
 /** Returns the conditions for runs with a camera that sends large messages, some small publishers, and the production stores. */
@@ -63,7 +63,7 @@ export const LOSSES: readonly Mutant[] = [
     rule: "docs/storage/retention.md: a backlog holds only what will be delivered",
     nodes: 1,
     conditions: withBacklog(5_000),
-    edits: edit("dist/src/store/retention/held-cuts.js", "ratioOf?.(id) ?? 0", "0"),
+    edits: edit("src/store/retention/held-cuts.ts", "ratioOf?.(id) ?? 0", "0"),
     shows: /a session waits for it/,
   },
   {
@@ -72,7 +72,7 @@ export const LOSSES: readonly Mutant[] = [
     nodes: 3,
     conditions: MIXED_MEMBERS,
     edits: edit(
-      "dist/src/replica/maintenance/empty-topic-remover.js",
+      "src/replica/maintenance/empty-topic-remover.ts",
       "await this.#options.emptyEverywhere(",
       "(",
     ),

@@ -3,7 +3,7 @@
  * simulator itself. It adds one deliberate bug at a time to the program, and runs seeds until the simulator detects it.
  *
  * Most bugs are added by search and replace, so the command first lists any search text that no longer matches the
- * built program. With `--check`, it does nothing else. It exits with 1 if a text does not match or a bug is not found.
+ * source. With `--check`, it does nothing else. It exits with 1 if a text does not match or a bug is not found.
  */
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.ts";

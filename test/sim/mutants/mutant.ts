@@ -1,5 +1,5 @@
 /**
- * A mutant is a bug that is planted by changing lines of the built program. It names the rule that it breaks, its
+ * A mutant is a bug that is planted by changing lines of the source. It names the rule that it breaks, its
  * edits, and the violation that the simulator must report. Each search text must occur exactly once, so that a code
  * change cannot silently disable a mutant.
  */
@@ -8,7 +8,7 @@ import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../p
 import type { RunOptions } from "../simulation.ts";
 
 export interface Edit {
-  /** The path of the file to edit. It is in `dist/`, or in `node_modules/` for the consensus engine. */
+  /** The path of the file to edit. It is a source file, or in `node_modules/` for the consensus engine. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;

@@ -36,11 +36,11 @@ import { TRANSACTIONS } from "./transaction-mutants.ts";
 import { WORK } from "./work-mutants.ts";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
-const LOOP = "dist/cluster/ready-loop.js";
-const LOG = "dist/cluster/log";
-const STORE = "dist/src/store";
-const MACHINE = "dist/src/state-machine";
-const MQTT = "dist/src/protocols/mqtt";
+const LOOP = "cluster/ready-loop.ts";
+const LOG = "cluster/log";
+const STORE = "src/store";
+const MACHINE = "src/state-machine";
+const MQTT = "src/protocols/mqtt";
 
 /** Matches the violations that the simulator reports when the histories of two nodes differ. */
 const DIVERGED =
@@ -127,7 +127,7 @@ const CONSENSUS: readonly Mutant[] = [
     name: "consensus: a read does not wait until its index is applied",
     rule: "engine rule 5",
     nodes: 3,
-    edits: edit("dist/cluster/reads.js", "if (this.#applied >= index)", "if (index >= 0)"),
+    edits: edit("cluster/reads.ts", "if (this.#applied >= index)", "if (index >= 0)"),
     shows: /reads up to/,
   },
   {
@@ -135,7 +135,7 @@ const CONSENSUS: readonly Mutant[] = [
     rule: "ARCHITECTURE: the log is cut behind what is applied",
     nodes: 3,
     edits: edit(
-      "dist/cluster/snapshot-keeper.js",
+      "cluster/snapshot-keeper.ts",
       "this.#cuts.push({ index, atBytes });",
       "this.#cuts.push({ index: Math.min(index + 3, log.lastIndex()), atBytes });",
     ),
@@ -147,8 +147,8 @@ const CONSENSUS: readonly Mutant[] = [
     nodes: 3,
     // The second edit keeps the leader running. Otherwise it would correctly stop as soon as it applies its own removal.
     edits: [
-      ...edit("dist/cluster/member-changes.js", "if (id === own) {", "if (id === null) {"),
-      ...edit("dist/cluster/node.js", "change.id === this.#options.id) {", "change.id === null) {"),
+      ...edit("cluster/member-changes.ts", "if (id === own) {", "if (id === null) {"),
+      ...edit("cluster/node.ts", "change.id === this.#options.id) {", "change.id === null) {"),
     ],
     conditions: CHANGING_MEMBERS,
     shows: /removed by entry \d+, goes on/,
@@ -164,7 +164,7 @@ const CONSENSUS: readonly Mutant[] = [
     name: "consensus: a node that lost its disk is let in",
     rule: "ARCHITECTURE: a node id belongs to one data directory",
     nodes: 3,
-    edits: edit("dist/cluster/known-peers.js", '"member_wiped"', "null"),
+    edits: edit("cluster/known-peers.ts", '? "member_wiped"', "? null"),
     conditions: CHANGING_MEMBERS,
     shows: /lost its disk|two leaders|another entry|out of range|not within/,
   },
@@ -183,7 +183,7 @@ const DISKS: readonly Mutant[] = [
     rule: "reliability 13: corruption stops or repairs",
     nodes: 3,
     edits: edit(
-      `${LOG}/frame-reader.js`,
+      `${LOG}/frame-reader.ts`,
       "body.byteLength < header.bodyBytes || !isBodyIntact(body, header, this.#seed)",
       "body.byteLength < header.bodyBytes",
     ),
@@ -195,7 +195,7 @@ const DISKS: readonly Mutant[] = [
     rule: "reliability 1 and 13: after a failed fsync nothing is said",
     nodes: 3,
     edits: edit(
-      `${LOG}/segment-log.js`,
+      `${LOG}/segment-log.ts`,
       "throw this.#fail(error, `appending to",
       "if (segment === undefined)\n                throw this.#fail(error, `appending to",
     ),
@@ -207,7 +207,7 @@ const DISKS: readonly Mutant[] = [
     rule: "ARCHITECTURE: a checkpoint makes the messages durable, then commits",
     nodes: 1,
     edits: edit(
-      `${STORE}/messages/writing/segment-writer.js`,
+      `${STORE}/messages/writing/segment-writer.ts`,
       "await this.#catalog.active?.handle.file.sync();",
       "",
     ),
@@ -218,7 +218,7 @@ const DISKS: readonly Mutant[] = [
     name: "disks: a new segment of messages has no durable name",
     rule: "src/store/messages/writing/segment-writer.ts: a segment is there before something is written to it",
     nodes: 1,
-    edits: edit(`${STORE}/messages/writing/segment-writer.js`, "await disk.syncDirectory(directory);", ""),
+    edits: edit(`${STORE}/messages/writing/segment-writer.ts`, "await disk.syncDirectory(directory);", ""),
     conditions: FAILING_DISKS,
     shows: /the segment is missing|are damaged/,
   },
@@ -227,7 +227,7 @@ const DISKS: readonly Mutant[] = [
     rule: "src/store/retention/copy.ts: a copy is durable before it replaces a segment",
     nodes: 1,
     conditions: REWRITTEN,
-    edits: edit(`${STORE}/retention/copy.js`, "await file.sync();", ""),
+    edits: edit(`${STORE}/retention/copy.ts`, "await file.sync();", ""),
     shows: MISSING,
   },
   {
@@ -235,7 +235,7 @@ const DISKS: readonly Mutant[] = [
     rule: "src/store/retention/copy-run.ts: a packed segment has every live message",
     nodes: 1,
     conditions: REWRITTEN,
-    edits: edit(`${STORE}/retention/copy-run.js`, "await compressor?.finish();", ""),
+    edits: edit(`${STORE}/retention/copy-run.ts`, "await compressor?.finish();", ""),
     shows: MISSING,
   },
   {
@@ -245,14 +245,14 @@ const DISKS: readonly Mutant[] = [
     // The second edit is needed because the recovery of a damaged segment also truncates the file.
     edits: [
       ...edit(
-        `${STORE}/messages/recovery/recovery.js`,
+        `${STORE}/messages/recovery/recovery.ts`,
         "active.lastPosition = await scanSegment(file, path, bytes,",
         "active.lastPosition = await scanSegment(file, path, size,",
       ),
       ...edit(
-        `${STORE}/messages/recovery/recovery.js`,
-        "async #salvagedActive(error) {",
-        "async #salvagedActive(error) { throw error;",
+        `${STORE}/messages/recovery/recovery.ts`,
+        "async #salvagedActive(error: unknown): Promise<void> {",
+        "async #salvagedActive(error: unknown): Promise<void> { throw error;",
       ),
     ],
     shows: /it ends at position|no group begins|cut short|has a wrong checksum/,
@@ -265,9 +265,9 @@ const BROKER: readonly Mutant[] = [
     rule: "ARCHITECTURE: proposals are exactly-once",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/sessions/nodes.js`,
-      'known.sequence))\n            return "duplicate";',
-      'known.sequence))\n            return "applied";',
+      `${MACHINE}/sessions/nodes.ts`,
+      'known.sequence)) return "duplicate";',
+      'known.sequence)) return "applied";',
     ),
     shows: /a second time|out of turn|another/,
   },
@@ -276,7 +276,7 @@ const BROKER: readonly Mutant[] = [
     rule: "ARCHITECTURE: what gets lost is proposed again by its submitter",
     nodes: 3,
     edits: edit(
-      "dist/src/replica/submitting/submitter.js",
+      "src/replica/submitting/submitter.ts",
       "this.#unsent = [...this.#inFlight];",
       "this.#unsent = this.#inFlight.slice(1);",
     ),
@@ -287,7 +287,7 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 9",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/topics/rules/publish.js`,
+      `${MACHINE}/topics/rules/publish.ts`,
       "const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);",
       "const first = undefined;",
     ),
@@ -298,8 +298,8 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 11",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/topics/retained.js`,
-      "if (message.payload.byteLength === 0) {\n            this.delete(id);",
+      `${MACHINE}/topics/retained.ts`,
+      "if (message.payload.byteLength === 0) {\n      this.delete(id);",
       "if (message.payload.byteLength === 0) {",
     ),
     shows: /retains/,
@@ -308,7 +308,7 @@ const BROKER: readonly Mutant[] = [
     name: "broker: the id of an event of the future is taken",
     rule: "reliability 10: a future id gives an error",
     nodes: 1,
-    edits: edit("dist/src/replica/reading/event-id.js", "? head :", "? head + 1_000 :"),
+    edits: edit("src/replica/reading/event-id.ts", "? head :", "? head + 1_000 :"),
     shows: /which is in the future/,
   },
   {
@@ -316,7 +316,7 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 5: no gap, or an explicit notice",
     nodes: 1,
     edits: edit(
-      "dist/src/topics/live-subscription.js",
+      "src/topics/live-subscription.ts",
       "this.#guard(() => this.#sink.gap(after, trimmedThrough));",
       "void after;",
     ),
@@ -327,9 +327,9 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 5: no gap within a filter",
     nodes: 1,
     edits: edit(
-      "dist/src/topics/live-subscription.js",
-      "if (this.#cursor < this.#broker.flushedThrough)\n            return false;",
-      "if (this.#cursor + 3 < this.#broker.flushedThrough)\n            return false;",
+      "src/topics/live-subscription.ts",
+      "if (this.#cursor < this.#broker.flushedThrough) return false;",
+      "if (this.#cursor + 3 < this.#broker.flushedThrough) return false;",
     ),
     shows: /never got position|lacks position/,
   },
@@ -338,7 +338,7 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 9; ARCHITECTURE: wall clocks move it only as a majority's says",
     nodes: 3,
     edits: edit(
-      "dist/src/commands/log-clock.js",
+      "src/commands/log-clock.ts",
       "return Math.floor(this.#timeMs === 0 ? this.#options.clock.nowMs() : this.#timeMs);",
       "return Math.floor(this.#options.clock.nowMs());",
     ),
@@ -352,7 +352,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 1 and 8",
     nodes: 3,
     edits: edit(
-      `${MQTT}/publisher.js`,
+      `${MQTT}/publisher.ts`,
       "this.#submit(packet, target, key);",
       "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId); this.#submit(packet, target, key); }",
     ),
@@ -363,8 +363,8 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 8",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/topics/rules/publish.js`,
-      "if (session.incoming.has(receipt.packetId))\n        return DONE;",
+      `${MACHINE}/topics/rules/publish.ts`,
+      "if (session.incoming.has(receipt.packetId)) return DONE;",
       "",
     ),
     shows: /a second time/,
@@ -374,7 +374,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 7 and 12: nothing is forgotten before its PUBACK",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/sessions/rules/session-commands.js`,
+      `${MACHINE}/sessions/rules/session-commands.ts`,
       "session.live.take({ through,",
       "session.live.take({ through: Math.max(through, session.sentThrough),",
     ),
@@ -385,7 +385,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 4 and 7: redelivery is marked",
     nodes: 1,
     edits: edit(
-      `${MQTT}/delivery/live-source.js`,
+      `${MQTT}/delivery/live-source.ts`,
       "const again = position <= this.resendsThrough;",
       "const again = false;",
     ),
@@ -395,7 +395,7 @@ const SESSIONS: readonly Mutant[] = [
     name: "sessions: a node that resumes a session forgets its in-flight table",
     rule: "MQTT-4.4.0-1: a message is sent again under its packet identifier",
     nodes: 1,
-    edits: edit(`${MQTT}/delivery/exchanges.js`, "of inflight ?? []", "of []"),
+    edits: edit(`${MQTT}/delivery/exchanges.ts`, "of inflight ?? []", "of []"),
     conditions: FEW_PACKET_IDS,
     shows: /twice at QoS 2|stands for|lacks position|never got position|lacks PUBREL|went to .* at QoS 2/,
   },
@@ -404,7 +404,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12: session-present tells the truth",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/sessions/rules/session-commands.js`,
+      `${MACHINE}/sessions/rules/session-commands.ts`,
       "present: present !== undefined }",
       "present: false }",
     ),
@@ -414,7 +414,7 @@ const SESSIONS: readonly Mutant[] = [
     name: "sessions: a session does not end when its time is over",
     rule: "MQTT 5.0, 3.1.2.11.2",
     nodes: 1,
-    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.js`, "after(session.expirySeconds)", "0"),
+    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.ts`, "after(session.expirySeconds)", "0"),
     conditions: ROAMERS,
     shows: /is there as|is due, and is not published/,
   },
@@ -423,7 +423,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12; MQTT-3.1.4-3",
     nodes: 3,
     edits: edit(
-      `${MQTT}/server.js`,
+      `${MQTT}/server.ts`,
       "this.#context.clients.of(session, epoch)?.displaced(reason);",
       "void [session, epoch, reason];",
     ),
@@ -434,7 +434,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12; MQTT-3.14.4-3",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/sessions/rules/session-commands.js`,
+      `${MACHINE}/sessions/rules/session-commands.ts`,
       "if (!command.withWill)",
       "if (command === null)",
     ),
@@ -445,8 +445,8 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12: wills of a dead node's clients",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/sessions/rules/node-commands.js`,
-      'for (const session of sessions)\n        displace(state, session, "node_down", effects);\n    loseConnections(state, sessions, effects);',
+      `${MACHINE}/sessions/rules/node-commands.ts`,
+      'for (const session of sessions) displace(state, session, "node_down", effects);\n  loseConnections(state, sessions, effects);',
       "",
     ),
     shows: /lacks its will|not within|another|is due, and is not published/,
@@ -456,8 +456,8 @@ const SESSIONS: readonly Mutant[] = [
     rule: "MQTT-3.3.1-9",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/sessions/rules/subscription-commands.js`,
-      "if (this.#asking.size > 0)\n            this.#addPass();",
+      `${MACHINE}/sessions/rules/subscription-commands.ts`,
+      "if (this.#asking.size > 0) this.#addPass();",
       "",
     ),
     shows: /which is retained/,
@@ -470,7 +470,7 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT 5.0, 4.8.2: to one of the sessions",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/dispatcher.js`,
+      `${MACHINE}/shared-subscriptions/dispatcher.ts`,
       "give(parts, member, item, item.position, false, effects);",
       "for (const to of [member, receiverOf(parts, item, audience) ?? member]) give(parts, to, item, item.position, false, effects);",
     ),
@@ -481,7 +481,7 @@ const SHARES: readonly Mutant[] = [
     rule: "reliability 12; ARCHITECTURE: QoS 1 of a member that leaves goes to others",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/deliveries.js`,
+      `${MACHINE}/shared-subscriptions/deliveries.ts`,
       "const items = member.takeReturnable(willSend);",
       "const items = [];",
     ),
@@ -492,7 +492,7 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT-3.10.4-2",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/shared-groups.js`,
+      `${MACHINE}/shared-subscriptions/shared-groups.ts`,
       "group.members.setTerms(member, false, 0);",
       "",
     ),
@@ -506,7 +506,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: the edges are not told of a revocation",
     rule: "docs/security/access.md: a revocation has a position in the stream",
     nodes: 3,
-    edits: edit("dist/src/replica/applying/replica.js", "this.accessEvents.notice(machine.access);", ""),
+    edits: edit("src/replica/applying/replica.ts", "this.accessEvents.notice(machine.access);", ""),
     conditions: USERS,
     shows: /without the right/,
   },
@@ -514,7 +514,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a member that lost the right keeps its share",
     rule: "docs/security/access.md: a revocation ends the subscriptions that it forbids",
     nodes: 3,
-    edits: edit(`${MACHINE}/sessions/rules/subscription-commands.js`, "change.toggleShare(it);", ";"),
+    edits: edit(`${MACHINE}/sessions/rules/subscription-commands.ts`, "change.toggleShare(it);", ";"),
     conditions: USERS,
     shows: /without the right|of its share/,
   },
@@ -522,7 +522,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a publish is not checked where it is applied",
     rule: "ARCHITECTURE: the machine checks a right again if the rules have changed",
     nodes: 3,
-    edits: edit(`${MACHINE}/apply-command.js`, "actor.revision === access.revision", "true"),
+    edits: edit(`${MACHINE}/apply-command.ts`, "actor.revision === access.revision", "true"),
     conditions: USERS,
     shows: /stored without the right/,
   },
@@ -530,7 +530,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a will is not checked when it is published",
     rule: "docs/security/access.md: a will needs the right when it is published",
     nodes: 3,
-    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.js`, ".mayWrite(will.topic, clientId)", ""),
+    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.ts`, ".mayWrite(will.topic, clientId)", ""),
     conditions: USERS,
     shows: /is published, and is not due/,
   },
@@ -543,7 +543,7 @@ const UPKEEP: readonly Mutant[] = [
     nodes: 3,
     conditions: FULL_DISKS,
     edits: edit(
-      "dist/cluster/disk-pressure.js",
+      "cluster/disk-pressure.ts",
       "if (this.#dropsAppends) {",
       "if (this.#dropsAppends && !this.#options.space.needsSnapshot()) {",
     ),
@@ -554,7 +554,7 @@ const UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: what all nodes decide alike changes for all at one entry",
     nodes: 3,
     edits: edit(
-      "dist/cluster/cluster-versions.js",
+      "cluster/cluster-versions.ts",
       "return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));",
       "return this.limit;",
     ),
@@ -566,7 +566,7 @@ const UPKEEP: readonly Mutant[] = [
     nodes: 3,
     conditions: EMPTIED,
     edits: edit(
-      `${MACHINE}/topics/rules/topic-commands.js`,
+      `${MACHINE}/topics/rules/topic-commands.ts`,
       " || topic.newestPosition !== newestPosition",
       "",
     ),
@@ -577,7 +577,7 @@ const UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: offsets go on where a name comes back",
     nodes: 1,
     conditions: EMPTIED,
-    edits: edit(`${MACHINE}/topics/rules/topic-commands.js`, "state.pastTopics.firstOffsetOf(name)", "0"),
+    edits: edit(`${MACHINE}/topics/rules/topic-commands.ts`, "state.pastTopics.firstOffsetOf(name)", "0"),
     shows: /offset \d+ was due/,
   },
 ];

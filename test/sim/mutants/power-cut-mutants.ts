@@ -1,11 +1,11 @@
 /** Deliberate bugs in `--durability acked` and in its recovery after a power cut. The simulator must detect each. */
 import { edit, type Mutant } from "./mutant.ts";
 
-const DEFERRABLE = "dist/src/replica/durability/deferrable.js";
-const MACHINE = "dist/src/state-machine";
-const LOG = "dist/cluster/log/segment-log.js";
-const RECOVERY = "dist/cluster/log/recovery.js";
-const MEMBER = "dist/src/node/member.js";
+const DEFERRABLE = "src/replica/durability/deferrable.ts";
+const MACHINE = "src/state-machine";
+const LOG = "cluster/log/segment-log.ts";
+const RECOVERY = "cluster/log/recovery.ts";
+const MEMBER = "src/node/member.ts";
 const NO_START = /does not start/;
 const REUSED = /names two messages|gets no gap/;
 
@@ -22,12 +22,12 @@ const BUGS: readonly Pick<Mutant, "name" | "edits" | "shows">[] = [
   },
   {
     name: "a job is not synced",
-    edits: edit(`${MACHINE}/consumers/rules/feature.js`, "consumers.hasMatching(topic)", "false"),
+    edits: edit(`${MACHINE}/consumers/rules/feature.ts`, "consumers.hasMatching(topic)", "false"),
     shows: /became a job/,
   },
   {
     name: "an alarm is not synced",
-    edits: edit(`${MACHINE}/alarms/rules/feature.js`, "alarms.mayNotify(topic, it)", "false"),
+    edits: edit(`${MACHINE}/alarms/rules/feature.ts`, "alarms.mayNotify(topic, it)", "false"),
     shows: /\$alarms/,
   },
   {
@@ -37,26 +37,22 @@ const BUGS: readonly Pick<Mutant, "name" | "edits" | "shows">[] = [
   },
   {
     name: "a deferred sync comes late",
-    edits: edit(
-      "dist/src/replica/durability/sync-policy.js",
-      "after(SYNC_DELAY_MS",
-      "after(2 * SYNC_DELAY_MS",
-    ),
+    edits: edit("src/replica/durability/sync-policy.ts", "after(SYNC_DELAY_MS", "after(2 * SYNC_DELAY_MS"),
     shows: /five seconds old/,
   },
   {
     name: "a checkpoint is ahead of the log",
-    edits: edit("dist/src/replica/applying/checkpointer.js", "await this.#options.syncLog?.();", ""),
+    edits: edit("src/replica/applying/checkpointer.ts", "await this.#options.syncLog?.();", ""),
     shows: NO_START,
   },
   {
     name: "retention is ahead of the log",
-    edits: edit("dist/src/store/retention/reclaimer.js", "await this.#parts.syncLog();", ""),
+    edits: edit("src/store/retention/reclaimer.ts", "await this.#parts.syncLog();", ""),
     shows: /retention has removed/,
   },
   {
     name: "a new segment begins before the last is synced",
-    edits: edit(LOG, "await this.#syncer.sync();\n        const spare", "const spare"),
+    edits: edit(LOG, "await this.#syncer.sync();\n    const spare", "const spare"),
     shows: NO_START,
   },
   {
@@ -72,8 +68,8 @@ const BUGS: readonly Pick<Mutant, "name" | "edits" | "shows">[] = [
   {
     name: "unsynced.mark is not durable",
     edits: edit(
-      "dist/cluster/log/log-syncer.js",
-      'await this.#disk.syncDirectory(this.#directory);\n            this.mark = "own";',
+      "cluster/log/log-syncer.ts",
+      'await this.#disk.syncDirectory(this.#directory);\n      this.mark = "own";',
       'this.mark = "own";',
     ),
     shows: new RegExp(`${NO_START.source}|${REUSED.source}`),

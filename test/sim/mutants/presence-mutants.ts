@@ -1,10 +1,10 @@
 /** Deliberate bugs in presence tracking and in the `$clients/` announcements, each of which the simulator must detect. */
 import { edit, type Mutant, withTabs } from "./mutant.ts";
 
-const MACHINE = "dist/src/state-machine";
-const TABLE = `${MACHINE}/presence/presences.js`;
-const NODE_COMMANDS = `${MACHINE}/sessions/rules/node-commands.js`;
-const SERVICE = "dist/src/services/presences.js";
+const MACHINE = "src/state-machine";
+const TABLE = `${MACHINE}/presence/presences.ts`;
+const NODE_COMMANDS = `${MACHINE}/sessions/rules/node-commands.ts`;
+const SERVICE = "src/services/presences.ts";
 const NOT_OUTLIVED = "no presence outlives its connections";
 const HELD = "a live holder at a connected node is present";
 const AGREES = "$clients/ID says whether the client is connected";
@@ -42,7 +42,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: NOT_OUTLIVED,
     nodes: 3,
     conditions: withTabs({ strokeMs: 400, submit: TIGHT_SUBMITTER }),
-    edits: edit(SERVICE, 'result.kind === "failed" && result.code !== "upgrade_pending"', "false"),
+    edits: edit(SERVICE, "this.#retry(hold, RETRY_MS);", ";"),
     shows: /outlives its connection/,
   },
   {
@@ -50,7 +50,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: NOT_OUTLIVED,
     nodes: 1,
     conditions: withTabs(),
-    edits: edit(`${MACHINE}/machine.js`, "active.nextDueMs(hasCapacity)", "active.nextDueMs(false)"),
+    edits: edit(`${MACHINE}/machine.ts`, "active.nextDueMs(hasCapacity)", "active.nextDueMs(false)"),
     shows: /outlives its connections/,
   },
   {
@@ -86,7 +86,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: "several tabs are one presence",
     nodes: 1,
     conditions: withTabs(),
-    edits: edit(`${MACHINE}/presence/rules/presence-commands.js`, "present === undefined ||", "true ||"),
+    edits: edit(`${MACHINE}/presence/rules/presence-commands.ts`, "present === undefined ||", "true ||"),
     shows: /arrives twice in a row/,
   },
   {
@@ -94,7 +94,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: HELD,
     nodes: 3,
     conditions: CUT_OFF,
-    edits: edit("dist/src/node/serving.js", "isSameOwner(effect.of, sessions.owner)", "false"),
+    edits: edit("src/node/serving.ts", "isSameOwner(effect.of, sessions.owner)", "false"),
     shows: /is open, and not present/,
   },
   {
@@ -102,11 +102,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: HELD,
     nodes: 3,
     conditions: { profile: { ...CUT_OFF.profile, snapshotLogBytes: 300 } },
-    edits: edit(
-      "dist/src/node/serving.js",
-      "onForgotten();\n        },\n        onLeader",
-      "},\n        onLeader",
-    ),
+    edits: edit("src/node/serving.ts", "onForgotten();\n    },\n    onLeader", "}, onLeader"),
     shows: /is open, and not present/,
   },
   {
@@ -131,7 +127,7 @@ export const PRESENCE: readonly Mutant[] = [
     nodes: 1,
     conditions: ANNOUNCED,
     edits: edit(
-      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      `${MACHINE}/sessions/rules/session-lifecycle.ts`,
       "state.presences.noteClient(session, announced);",
       'if (reason !== "taken_over") state.presences.noteClient(session, announced);',
     ),
@@ -142,7 +138,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: AGREES,
     nodes: 1,
     conditions: ANNOUNCED,
-    edits: edit(`${MACHINE}/presence/rules/presence-commands.js`, "retained.delete(topic.id);", ";"),
+    edits: edit(`${MACHINE}/presence/rules/presence-commands.ts`, "retained.delete(topic.id);", ";"),
     shows: /are retained where/,
   },
 ];

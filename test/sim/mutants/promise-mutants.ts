@@ -2,9 +2,9 @@
 import type { Profile } from "../profile.ts";
 import { type Conditions, edit, type Mutant, withLulls } from "./mutant.ts";
 
-const MACHINE = "dist/src/state-machine";
-const CLOCK = "dist/src/commands/log-clock.js";
-const SUBMITTER = "dist/src/replica/submitting/submitter.js";
+const MACHINE = "src/state-machine";
+const CLOCK = "src/commands/log-clock.ts";
+const SUBMITTER = "src/replica/submitting/submitter.ts";
 const ORDER = "guarantees: a command that was given up does not overtake a later one";
 const TIME = "guarantees: nothing happens early";
 const SERVED = "guarantees: a node that looks well serves";
@@ -20,7 +20,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a batch has no deadline",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/machine.js`, "state.timeMs > deadline.atMs", "false"),
+    edits: edit(`${MACHINE}/machine.ts`, "state.timeMs > deadline.atMs", "false"),
     conditions: struckBy("cut"),
     shows: /^order: (the \S+ of \S+ takes effect|h\d)/,
   },
@@ -31,7 +31,7 @@ export const PROMISES: readonly Mutant[] = [
     // The second edit removes another safeguard that would hide the bug: an overdue batch is marked as late when it is resent.
     edits: [
       ...edit(SUBMITTER, "const DEADLINE_RATIO = 0.9;", "const DEADLINE_RATIO = 2;"),
-      ...edit("dist/src/replica/submitting/batch.js", "markOverdue(batch.payload)", "batch.payload"),
+      ...edit("src/replica/submitting/batch.ts", "markOverdue(batch.payload)", "batch.payload"),
     ],
     conditions: struckBy("cut"),
     shows: /^order: h\d/,
@@ -40,7 +40,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a publish does not name its connection",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/topics/rules/publish.js`, "if (epoch === undefined)", "if (receipt === null)"),
+    edits: edit(`${MACHINE}/topics/rules/publish.ts`, "if (epoch === undefined)", "if (receipt === null)"),
     conditions: struckBy("freeze"),
     shows: /^order: v\d\S+ is stored behind/,
   },
@@ -48,7 +48,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: last words count after the next connection has published",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/topics/rules/publish.js`, "endedConnections.recordPublish(connection);", ""),
+    edits: edit(`${MACHINE}/topics/rules/publish.ts`, "endedConnections.recordPublish(connection);", ""),
     conditions: struckBy("cut", "freeze"),
     shows: /^order: v\d\S+ is stored behind/,
   },
@@ -57,7 +57,7 @@ export const PROMISES: readonly Mutant[] = [
     rule: "guarantees: the last words of a client count",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      `${MACHINE}/sessions/rules/session-lifecycle.ts`,
       "state.endedConnections.displaced(session, storedOwner, publisher, state.timeMs);",
       ";",
     ),
@@ -68,7 +68,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a late CONNECT takes over a newer connection",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/sessions/rules/session-commands.js`, "return OVERTAKEN;", ";"),
+    edits: edit(`${MACHINE}/sessions/rules/session-commands.ts`, "return OVERTAKEN;", ";"),
     conditions: struckBy("cut"),
     shows: /^order: the CONNECT/,
   },
@@ -76,7 +76,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a CONNECT that waited at a frozen node counts as new",
     rule: ORDER,
     nodes: 3,
-    edits: edit("dist/src/replica/local-broker.js", "Math.ceil(this.#options.stalls?.unreadMs() ?? 0)", "0"),
+    edits: edit("src/replica/local-broker.ts", "Math.ceil(this.#options.stalls?.unreadMs() ?? 0)", "0"),
     conditions: struckBy("freeze"),
     shows: /^order: the CONNECT/,
   },
@@ -84,11 +84,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a request that waited at a frozen node counts as new",
     rule: ORDER,
     nodes: 3,
-    edits: edit(
-      "dist/src/replica/admission/process-checks.js",
-      "unreadMs() > limits.submitTimeoutMs",
-      "false",
-    ),
+    edits: edit("src/replica/admission/process-checks.ts", "unreadMs() > limits.submitTimeoutMs", "false"),
     conditions: struckBy("freeze"),
     shows: /^order: h\d/,
   },
@@ -96,7 +92,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: an entry keeps the date of its origin",
     rule: TIME,
     nodes: 3,
-    edits: edit("dist/cluster/engine/raft-core.js", "dating.dated(payload, time)", "payload"),
+    edits: edit("cluster/engine/raft-core.ts", "dating.dated(payload, time)", "payload"),
     conditions: withLulls({ mishaps: ["cut", "outage"] }, { movers: 0, writers: 0 }),
     shows: EARLY,
   },
@@ -104,7 +100,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: a node that starts takes the last entry's time for the present",
     rule: TIME,
     nodes: 3,
-    edits: edit(CLOCK, "#term = null;", "#term = Infinity;"),
+    edits: edit(CLOCK, "#term: number | null = null;", "#term = Infinity;"),
     conditions: withLulls({ mishaps: ["restart", "outage"] }),
     shows: EARLY,
   },
@@ -124,7 +120,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: entries do not tell that the log's time lags",
     rule: TIME,
     nodes: 3,
-    edits: edit("dist/src/commands/patch-header.js", "hasDeadline && lagMs > 0", "false"),
+    edits: edit("src/commands/patch-header.ts", "hasDeadline && lagMs > 0", "false"),
     conditions: struckBy("outage"),
     shows: EARLY,
   },
@@ -146,7 +142,7 @@ export const PROMISES: readonly Mutant[] = [
         "this.#lookedUptimeMs = upMs;",
         "this.#lookedUptimeMs = upMs; if (uptimeGainMs > SLACK_MS && !this.#options.isReadyLeader()) this.#timeMs += uptimeGainMs;",
       ),
-      ...edit("dist/src/commands/patch-header.js", "!== timeMs", "< timeMs"),
+      ...edit("src/commands/patch-header.ts", "!== timeMs", "< timeMs"),
     ],
     conditions: struckBy("none"),
     shows: /^time: |the date is \S+ ms ahead/,
@@ -155,7 +151,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: downtime that the clocks show only after the start does not count",
     rule: "outages: downtime of the whole cluster counts",
     nodes: 1,
-    edits: edit("dist/src/replica/maintenance/timekeeper.js", "clock.missedDowntime(command)", "null"),
+    edits: edit("src/replica/maintenance/timekeeper.ts", "clock.missedDowntime(command)", "null"),
     conditions: withLulls({ count: 0 }),
     shows: /ended during the downtime/,
   },
@@ -163,7 +159,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: a schedule forgets its last occurrence",
     rule: "schedules: an occurrence is published once",
     nodes: 1,
-    edits: edit(`${MACHINE}/delays/rules/recur.js`, "waiting.lastDateMs = dateMs;", ""),
+    edits: edit(`${MACHINE}/delays/rules/recur.ts`, "waiting.lastDateMs = dateMs;", ""),
     conditions: withLulls(
       { count: 0 },
       { wrongClocks: "any", hasDelays: true, hasSchedules: true, hostileMs: 30_000, strokeMs: 1_000 },
@@ -174,7 +170,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: a schedule with a wildcard stops when the clocks are set back",
     rule: "schedules: an occurrence is published once",
     nodes: 1,
-    edits: edit(`${MACHINE}/delays/rules/recur.js`, "!hasFixedTime(schedule)", "false"),
+    edits: edit(`${MACHINE}/delays/rules/recur.ts`, "!hasFixedTime(schedule)", "false"),
     conditions: withLulls(
       { count: 0 },
       { wrongClocks: "any", hasDelays: true, hasSchedules: true, hostileMs: 30_000, strokeMs: 1_000 },
@@ -185,7 +181,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "served: a pull is not made anew after its node counted as down",
     rule: SERVED,
     nodes: 3,
-    edits: edit("dist/src/node/serving.js", "consumers.pulls.askAgain();", ""),
+    edits: edit("src/node/serving.ts", "consumers.pulls.askAgain();", ""),
     conditions: withLulls({ mishaps: ["freeze"], quietMs: [500] }, { hasEdges: true }),
     shows: /a pull at \S+ waits on/,
   },
@@ -193,7 +189,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "served: a node that is cut off keeps its subscribers",
     rule: SERVED,
     nodes: 3,
-    edits: edit("dist/src/replica/watches/contact-watch.js", "lifecycle.cutOffIs(true);", ";"),
+    edits: edit("src/replica/watches/contact-watch.ts", "lifecycle.cutOffIs(true);", ";"),
     conditions: struckBy("cut"),
     shows: /is cut off, and keeps/,
   },
@@ -202,8 +198,8 @@ export const PROMISES: readonly Mutant[] = [
     rule: SERVED,
     nodes: 3,
     edits: [
-      ...edit("dist/src/replica/submitting/commit-progress.js", "this.#probe(incarnation);", ";"),
-      ...edit("dist/src/node/serving.js", "submitter.leaderFound()", "submitter.proposeAgain()"),
+      ...edit("src/replica/submitting/commit-progress.ts", "this.#probe(incarnation);", ";"),
+      ...edit("src/node/serving.ts", "submitter.leaderFound()", "submitter.proposeAgain()"),
     ],
     conditions: struckBy("cut", "one-way cut"),
     shows: /is ready, and commits/,

@@ -1,7 +1,7 @@
 /** Deliberate bugs in the automatic replacement of members, each of which the simulator must detect. */
 import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.ts";
 
-const EMPTY_NODE = "dist/src/node/empty-node.js";
+const EMPTY_NODE = "src/node/empty-node.ts";
 const ONE_DIRECTORY = "ARCHITECTURE: a node id belongs to one data directory";
 
 /** These runs have short ticks and few other faults, so that a replacement can finish within the fault phase. */
@@ -35,11 +35,7 @@ export const REPLACEMENTS: readonly Mutant[] = [
     rule: "a replacement never displaces a member that is alive",
     nodes: 3,
     conditions: REPLACING,
-    edits: edit(
-      "dist/cluster/member-replacements.js",
-      "id: successor,",
-      "id: hasReturned ? old : successor,",
-    ),
+    edits: edit("cluster/member-replacements.ts", "id: successor,", "id: hasReturned ? old : successor,"),
     shows: /which has its disk/,
   },
 ];

@@ -1,7 +1,7 @@
 /** Deliberate bugs in request-reply, each of which the simulator must detect. */
 import { calling, edit, type Mutant } from "./mutant.ts";
 
-const SERVICE = "dist/src/services/requests/requests.js";
+const SERVICE = "src/services/requests/requests.ts";
 const OWN_REPLY = "a request gets its own reply";
 
 export const REQUESTS: readonly Mutant[] = [
@@ -18,7 +18,7 @@ export const REQUESTS: readonly Mutant[] = [
     rule: OWN_REPLY,
     nodes: 1,
     conditions: calling(),
-    edits: edit("dist/src/services/requests/topic-reply.js", "toLatin1(correlationData)", '""'),
+    edits: edit("src/services/requests/topic-reply.ts", "toLatin1(correlationData)", '""'),
     shows: /of another request/,
   },
   {

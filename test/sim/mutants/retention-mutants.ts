@@ -1,8 +1,8 @@
 /** Deliberate bugs in retention rules, each of which the simulator must detect. */
 import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.ts";
 
-const FEATURE = "dist/src/state-machine/retention";
-const STORE = "dist/src/store";
+const FEATURE = "src/state-machine/retention";
+const STORE = "src/store";
 const REMOVED = /which its rule keeps/;
 /** In these runs, the members' files are corrupted while retention rules remove messages. */
 export const REPAIRS_UNDER_RULES = withRules({
@@ -16,7 +16,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a member removes nothing that a newer rule keeps",
     nodes: 3,
     conditions: withRules({ files: null, strokeMs: 1_000, hostileMs: 5_000 }),
-    edits: edit("dist/src/services/retention/service.js", "contact.currentAtMs", "clock.nowMs()"),
+    edits: edit("src/services/retention/service.ts", "contact.currentAtMs", "clock.nowMs()"),
     shows: REMOVED,
   },
   {
@@ -24,7 +24,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a refusing rule removes nothing early",
     nodes: 1,
     conditions: withRules({}),
-    edits: edit(`${STORE}/retention/retention.js`, 'account.rule.whenFull === "refuse"', "false"),
+    edits: edit(`${STORE}/retention/retention.ts`, 'account.rule.whenFull === "refuse"', "false"),
     shows: REMOVED,
   },
   {
@@ -33,7 +33,7 @@ export const RETENTION: readonly Mutant[] = [
     nodes: 1,
     conditions: withRules({ retentionBytes: 1_000 }),
     edits: edit(
-      `${STORE}/retention/retention.js`,
+      `${STORE}/retention/retention.ts`,
       "tierOf(account) === tier",
       "tierOf(account) === tier || isBudgeted(account)",
     ),
@@ -44,7 +44,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "the most specific rule holds",
     nodes: 1,
     conditions: withRules({}),
-    edits: edit(`${FEATURE}/rule-set.js`, "topic.ruleMatch?.set !== this.#none.set", "!topic.ruleMatch"),
+    edits: edit(`${FEATURE}/rule-set.ts`, "topic.ruleMatch?.set !== this.#none.set", "!topic.ruleMatch"),
     shows: /retention:|another state/,
   },
   {
@@ -53,7 +53,7 @@ export const RETENTION: readonly Mutant[] = [
     nodes: 1,
     conditions: withRules({ retentionPeriodMs: 1_000 }),
     edits: edit(
-      "dist/src/state-machine/topics/rules/publish.js",
+      "src/state-machine/topics/rules/publish.ts",
       "checkRetentionBudgets(state, needsOf(state, command))",
       "null",
     ),
@@ -64,7 +64,11 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a repair takes no room from a budget",
     nodes: 3,
     conditions: REPAIRS_UNDER_RULES,
-    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.formats.compression", "false"),
+    edits: edit(
+      `${STORE}/repair/segment-repairs.ts`,
+      "const compressor = isCompressed",
+      "const compressor = false",
+    ),
     shows: /unpacked/,
   },
   {
@@ -73,7 +77,7 @@ export const RETENTION: readonly Mutant[] = [
     nodes: 3,
     conditions: REPAIRS_UNDER_RULES,
     edits: edit(
-      `${STORE}/retention/trim-plan.js`,
+      `${STORE}/retention/trim-plan.ts`,
       "await this.#catalog.suspects.unlessDamaged(reading)",
       "await reading",
     ),

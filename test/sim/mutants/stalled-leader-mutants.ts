@@ -1,7 +1,7 @@
 /** Deliberate bugs in the replacement of a leader that cannot commit, each of which the simulator must detect. */
 import { type Conditions, edit, type Mutant } from "./mutant.ts";
 
-const STALLED_LEADER = "dist/cluster/stalled-leader.js";
+const STALLED_LEADER = "cluster/stalled-leader.ts";
 const RULE = "ARCHITECTURE: a leader is judged by its commits";
 const NO_COMMIT = /a large write through node \d+ is committed beside the black hole/;
 
@@ -31,7 +31,7 @@ export const STALLED_LEADERS: readonly Mutant[] = [
     rule: RULE,
     nodes: 3,
     conditions: BLACK_HOLES,
-    edits: edit("dist/cluster/node.js", "this.stalledLeader.tick();", ""),
+    edits: edit("cluster/node.ts", "this.stalledLeader.tick();", ""),
     shows: NO_COMMIT,
   },
   {

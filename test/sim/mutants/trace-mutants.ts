@@ -38,7 +38,7 @@ export const TRACES: readonly Mutant[] = [
     nodes: 3,
     conditions: TRACED_DEVICES,
     edits: edit(
-      "dist/src/protocols/mqtt/delivery/sender.js",
+      "src/protocols/mqtt/delivery/sender.ts",
       "this.exchanges.reporter.dropped({ source: progress.source, position }, reason, isCertain);",
       "",
     ),
@@ -50,7 +50,7 @@ export const TRACES: readonly Mutant[] = [
     nodes: 3,
     conditions: TRACED_UNDER_RETENTION,
     edits: edit(
-      "dist/src/protocols/mqtt/delivery/live-source.js",
+      "src/protocols/mqtt/delivery/live-source.ts",
       "this.#sender.exchanges.reporter.noteDrop(LIVE, gapBetween(after, resumedAt, nowMs));",
       "",
     ),
@@ -61,7 +61,7 @@ export const TRACES: readonly Mutant[] = [
     rule: RULE,
     nodes: 3,
     conditions: TRACED_DEVICES,
-    edits: edit("dist/src/services/trace/session-trace.js", "position > session.sentThrough", "true"),
+    edits: edit("src/services/trace/session-trace.ts", "position > session.sentThrough", "true"),
     shows: RECEIVED,
   },
   {
@@ -70,7 +70,7 @@ export const TRACES: readonly Mutant[] = [
     nodes: 1,
     conditions: TRACED_QUEUES,
     edits: edit(
-      "dist/src/state-machine/consumers/job-outcomes.js",
+      "src/state-machine/consumers/job-outcomes.ts",
       'else if (outcome !== "done") {',
       "else if (false) {",
     ),
@@ -81,7 +81,7 @@ export const TRACES: readonly Mutant[] = [
     rule: RULE,
     nodes: 1,
     conditions: TRACED_OUTAGES,
-    edits: edit("dist/src/services/consumers/sent-messages.js", "lease.position > this.#through", "true"),
+    edits: edit("src/services/consumers/sent-messages.ts", "lease.position > this.#through", "true"),
     shows: RECEIVED,
   },
   {
@@ -89,7 +89,7 @@ export const TRACES: readonly Mutant[] = [
     rule: RULE,
     nodes: 1,
     conditions: TRACED_QOS_0_BRIDGE,
-    edits: edit("dist/src/services/consumers/bridge/bridge.js", "connection.terms?.isQos0 === true", "false"),
+    edits: edit("src/services/consumers/bridge/bridge.ts", "connection.terms?.isQos0 === true", "false"),
     shows: NOT_ACKNOWLEDGED,
   },
   {
@@ -97,7 +97,7 @@ export const TRACES: readonly Mutant[] = [
     rule: RULE,
     nodes: 1,
     conditions: TRACED_WORKERS,
-    edits: edit("dist/src/services/trace/client-trace.js", "!mayBeShared(state, message)", "true"),
+    edits: edit("src/services/trace/client-trace.ts", "!mayBeShared(state, message)", "true"),
     shows: RECEIVED,
   },
 ];

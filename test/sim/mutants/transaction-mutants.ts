@@ -1,7 +1,7 @@
 /** Deliberate bugs in transactions, each of which the simulator must detect. */
 import { consuming, edit, type Mutant } from "./mutant.ts";
 
-const RULES = "dist/src/state-machine/transactions/rules";
+const RULES = "src/state-machine/transactions/rules";
 
 export const TRANSACTING = consuming({
   hasTransactions: true,
@@ -13,7 +13,7 @@ export const TRANSACTING = consuming({
 });
 
 function planted(name: string, rule: string, file: string, from: string, to: string, shows: RegExp): Mutant {
-  const edits = edit(`${RULES}/${file}.js`, from, to);
+  const edits = edit(`${RULES}/${file}.ts`, from, to);
   return { name: `transactions: ${name}`, rule, nodes: 1, conditions: TRANSACTING, edits, shows };
 }
 

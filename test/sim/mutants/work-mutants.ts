@@ -1,8 +1,8 @@
 /** Deliberate bugs in consumers, webhooks, delayed publishes and schedules, each of which the simulator must detect. */
 import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.ts";
 
-const MACHINE = "dist/src/state-machine";
-const SERVICE = "dist/src/services/consumers";
+const MACHINE = "src/state-machine";
+const SERVICE = "src/services/consumers";
 const SMALL_WINDOW = { jobsMax: 3, delayedMessagesMax: 8 };
 
 const CONSUMERS: readonly Mutant[] = [
@@ -12,7 +12,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming({ ceilings: SMALL_WINDOW }),
     edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
+      `${MACHINE}/consumers/consumer-state.ts`,
       "this.cursor = hasCapacity ? position : position - 1;",
       "this.cursor = position;",
     ),
@@ -24,7 +24,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming({ ceilings: SMALL_WINDOW }),
     edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
+      `${MACHINE}/consumers/consumer-state.ts`,
       "this.cursor = through;",
       "this.cursor = Math.max(after + 1, through - 1);",
     ),
@@ -35,7 +35,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is leased to one worker",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/job-outcomes.js`, "job.lease !== lease || ", ""),
+    edits: edit(`${MACHINE}/consumers/job-outcomes.ts`, "job.lease !== lease || ", ""),
     shows: /stale receipt for good/,
   },
   {
@@ -43,7 +43,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is offered again after ackWaitSeconds",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/leasing.js`, "isPushed ? 0 : consumer.leaseEndMs(nowMs)", "0"),
+    edits: edit(`${MACHINE}/consumers/leasing.ts`, "isPushed ? 0 : consumer.leaseEndMs(nowMs)", "0"),
     shows: /stale receipt for good|lacks the end of/,
   },
   {
@@ -52,7 +52,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/consumers.js`,
+      `${MACHINE}/consumers/consumers.ts`,
       "if (consumer.take(message))",
       "if (consumer.take(message) && consumer.pulls.length === 0)",
     ),
@@ -64,7 +64,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/leasing.js`,
+      `${MACHINE}/consumers/leasing.ts`,
       "table.open.size < settings.maxOpen",
       "table.open.size <= settings.maxOpen",
     ),
@@ -76,7 +76,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/job-outcomes.js`,
+      `${MACHINE}/consumers/job-outcomes.ts`,
       "job.attempt >= consumer.settings.maxAttempts",
       "job.attempt > consumer.settings.maxAttempts",
     ),
@@ -87,7 +87,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "with topic order, each topic has one open message",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "this.table.setOrder(orderOf(made.settings));", ""),
+    edits: edit(`${MACHINE}/consumers/consumer-state.ts`, "this.table.setOrder(orderOf(made.settings));", ""),
     shows: /another state|without a lease/,
   },
   {
@@ -95,7 +95,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a dead letter is written in the entry that moves the cursor",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/rules/consumer-commands.js`, "consumer.table.remove(job);", ""),
+    edits: edit(`${MACHINE}/consumers/rules/consumer-commands.ts`, "consumer.table.remove(job);", ""),
     shows: /one too many|no true dead letter|out of order/,
   },
   {
@@ -104,7 +104,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming({ retentionAgeMs: 50, retentionPeriodMs: 50 }),
     edits: edit(
-      `${MACHINE}/consumers/consumer-cursors.js`,
+      `${MACHINE}/consumers/consumer-cursors.ts`,
       "position = Math.min(position, job.position);",
       ";",
     ),
@@ -116,9 +116,9 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming({ hasUsers: true }),
     edits: [
-      ...edit(`${SERVICE}/obstacles.js`, " && consumer.reads(topic.name)", ""),
+      ...edit(`${SERVICE}/obstacles.ts`, " && consumer.reads(topic.name)", ""),
       ...edit(
-        `${MACHINE}/consumers/job-table.js`,
+        `${MACHINE}/consumers/job-table.ts`,
         "job.isWithheld || this.#waitsInLane(job)",
         "this.#waitsInLane(job)",
       ),
@@ -133,7 +133,7 @@ const PUSHES: readonly Mutant[] = [
     rule: "a job that can run is offered",
     nodes: 1,
     conditions: consuming({ ceilings: SMALL_WINDOW }),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "setsAside ? table.ready.size :", "false ? 0 :"),
+    edits: edit(`${MACHINE}/consumers/consumer-state.ts`, "setsAside ? table.ready.size :", "false ? 0 :"),
     shows: /from a taker that waits/,
   },
   {
@@ -141,7 +141,7 @@ const PUSHES: readonly Mutant[] = [
     rule: "every message ends done or dead",
     nodes: 1,
     conditions: consuming({ ceilings: SMALL_WINDOW }),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "through < Math.min(newest, this.cursor)", "false"),
+    edits: edit(`${MACHINE}/consumers/consumer-state.ts`, "through < Math.min(newest, this.cursor)", "false"),
     shows: /lacks the end of|out of order|from a taker that waits/,
   },
   {
@@ -149,7 +149,7 @@ const PUSHES: readonly Mutant[] = [
     rule: "every message ends done or dead",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/job-outcomes.js`, "table.held.first !== undefined", "false"),
+    edits: edit(`${MACHINE}/consumers/job-outcomes.ts`, "table.held.first !== undefined", "false"),
     shows: /lacks the end of/,
   },
   {
@@ -158,7 +158,7 @@ const PUSHES: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${SERVICE}/push-run.js`,
+      `${SERVICE}/push-run.ts`,
       'else if (outcome?.kind === "down" || outcome?.kind === "gone")',
       'else if (outcome?.kind === "down") await this.#ack(ackOf(lease, "retry")); else if (outcome?.kind === "gone")',
     ),
@@ -170,8 +170,8 @@ const PUSHES: readonly Mutant[] = [
     nodes: 3,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/rules/consumer-commands.js`,
-      "consumer.disown();\n    consumer.owner = origin;",
+      `${MACHINE}/consumers/rules/consumer-commands.ts`,
+      "consumer.disown();\n  consumer.owner = origin;",
       "for (const job of consumer.open) job.attempt += 1; consumer.disown(); consumer.owner = origin;",
     ),
     shows: /as attempt/,
@@ -182,7 +182,7 @@ const PUSHES: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${SERVICE}/push-run.js`,
+      `${SERVICE}/push-run.ts`,
       ".filter(({ number }) => !this.#busy.has(number))",
       ".filter(({ number }) => !this.#busy.has(number) || (this.#load.pushes === 1 && this.#outages === 0))",
     ),
@@ -194,7 +194,7 @@ const PUSHES: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/job-table.js`,
+      `${MACHINE}/consumers/job-table.ts`,
       ": lane?.first !== job;",
       ': lane?.first !== job && !(job.isLoose ||= lane?.first.state === "resting");',
     ),
@@ -205,7 +205,7 @@ const PUSHES: readonly Mutant[] = [
     rule: "an endpoint that is back gets everything",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${SERVICE}/push-run.js`, "this.#cancelPause = null;\n            this.look();", ""),
+    edits: edit(`${SERVICE}/push-run.ts`, "this.#cancelPause = null;\n      this.look();", ""),
     shows: /lacks the end of/,
   },
 ];
@@ -217,7 +217,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying(),
     edits: edit(
-      `${MACHINE}/delays/rules/delay-commands.js`,
+      `${MACHINE}/delays/rules/delay-commands.ts`,
       "delays.takeDue(throughMs)",
       "delays.takeDue(throughMs + 20)",
     ),
@@ -229,7 +229,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying({ hasFullDisks: true }),
     edits: edit(
-      "dist/src/replica/maintenance/due-message-gate.js",
+      "src/replica/maintenance/due-message-gate.ts",
       "return markLacksCapacity(payload)",
       "return payload",
     ),
@@ -241,7 +241,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying({ hasFullDisks: true, clients: 2, hostileMs: 3_000 }),
     edits: edit(
-      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      `${MACHINE}/sessions/rules/session-lifecycle.ts`,
       "mayPublish && mustWait(state, effects)",
       "false",
     ),
@@ -252,7 +252,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "the same topic and key replace a waiting message",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/delays/delays.js`, "this.remove(replaced);", ";"),
+    edits: edit(`${MACHINE}/delays/delays.ts`, "this.remove(replaced);", ";"),
     shows: /appear where/,
   },
   {
@@ -260,7 +260,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message gets its position exactly once",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/delays/delays.js`, "this.#removed.push(waiting.number);", ";"),
+    edits: edit(`${MACHINE}/delays/delays.ts`, "this.#removed.push(waiting.number);", ";"),
     shows: /another state|a second time|was seen before|two delayed publishes/,
   },
   {
@@ -268,7 +268,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message is durable when it is acknowledged",
     nodes: 3,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/delays/delays.js`, "this.#added.push(waiting);", ""),
+    edits: edit(`${MACHINE}/delays/delays.ts`, "this.#added.push(waiting);", ""),
     shows: /another state|was seen before|was due/,
   },
   {
@@ -276,7 +276,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message is published when it is due",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/machine.js`, "active.nextDueMs(hasCapacity)", "active.nextDueMs(false)"),
+    edits: edit(`${MACHINE}/machine.ts`, "active.nextDueMs(hasCapacity)", "active.nextDueMs(false)"),
     shows: /comes by itself/,
   },
   {
@@ -285,7 +285,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying({ hasUsers: true }),
     edits: edit(
-      `${MACHINE}/delays/rules/delay-commands.js`,
+      `${MACHINE}/delays/rules/delay-commands.ts`,
       "!waiting.isAuthorized(state.access, identity, clientId)",
       "false",
     ),
@@ -301,8 +301,8 @@ const SCHEDULES: readonly Mutant[] = [
     conditions: delaying({ hasSchedules: true }),
     // Both checks must be removed, because either is enough to reject a repeated proposal.
     edits: [
-      ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs !== dueMs", "false"),
-      ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs > state.timeMs", "false"),
+      ...edit(`${MACHINE}/delays/rules/recur.ts`, "waiting.dueMs !== dueMs", "false"),
+      ...edit(`${MACHINE}/delays/rules/recur.ts`, "waiting.dueMs > state.timeMs", "false"),
     ],
     shows: /appear where/,
   },
@@ -311,7 +311,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "a period does not drift",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(`${MACHINE}/delays/rules/recur.js`, "nextOnGrid(dueMs, everyMs, timeMs)", "timeMs + everyMs"),
+    edits: edit(`${MACHINE}/delays/rules/recur.ts`, "nextOnGrid(dueMs, everyMs, timeMs)", "timeMs + everyMs"),
     shows: /appear where|is due at/,
   },
   {
@@ -319,7 +319,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "one late message follows an outage",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(`${MACHINE}/delays/rules/recur.js`, "nextOnGrid(dueMs, everyMs, timeMs)", "dueMs + everyMs"),
+    edits: edit(`${MACHINE}/delays/rules/recur.ts`, "nextOnGrid(dueMs, everyMs, timeMs)", "dueMs + everyMs"),
     shows: /appear where|is due at/,
   },
   {
@@ -327,7 +327,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "the same schedule keeps its next occurrence",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(`${MACHINE}/delays/schedule-times.js`, "before.startMs === schedule.startMs", "false"),
+    edits: edit(`${MACHINE}/delays/schedule-times.ts`, "before.startMs === schedule.startMs", "false"),
     shows: /is due at/,
   },
   {
@@ -335,7 +335,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "each occurrence is published once",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(`${MACHINE}/delays/delays.js`, "waiting.isChanged = false;", ";"),
+    edits: edit(`${MACHINE}/delays/delays.ts`, "waiting.isChanged = false;", ";"),
     shows: /another state|was seen before/,
   },
   {
@@ -343,11 +343,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "no occurrence is dropped",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(
-      "dist/src/services/schedules/schedule-keeper.js",
-      "nowMs + offsetMs)",
-      "nowMs + offsetMs + 1000)",
-    ),
+    edits: edit("src/services/schedules/schedule-keeper.ts", "nowMs + offsetMs)", "nowMs + offsetMs + 1000)"),
     shows: /goes on at/,
   },
   {
@@ -359,7 +355,7 @@ const SCHEDULES: readonly Mutant[] = [
       { hasDelays: true, hasSchedules: true, tabs: 0 },
     ),
     edits: edit(
-      `${MACHINE}/delays/rules/recur.js`,
+      `${MACHINE}/delays/rules/recur.ts`,
       "one.lastMs - other.lastMs",
       "one.waiting.dueMs - other.waiting.dueMs",
     ),
@@ -370,7 +366,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "an occurrence is published when it is due",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit("dist/src/node/maintenance.js", "schedules.wake();", ""),
+    edits: edit("src/node/maintenance.ts", "schedules.wake();", ""),
     shows: /comes by itself/,
   },
 ];

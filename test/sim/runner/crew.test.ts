@@ -21,7 +21,7 @@ process.on("message", ({ seed, nodes }) => {
 it("a seed is rerun once if its process was killed by a signal, and not if it exited", async () => {
   const directory = temporaryDirectory("crew");
   onTestFinished(() => removeDirectory(directory));
-  writeFileSync(join(directory, "worker.js"), WORKER);
+  writeFileSync(join(directory, "worker.ts"), WORKER);
   const told: string[] = [];
   await runCrew({
     assignments: [0, 1, 2, 3, 4].map((seed) => ({ seed, nodes: 1, length: "short" }) as const).values(),

@@ -18,7 +18,7 @@ export interface CrewOptions {
   readonly onOutcome: (assignment: Assignment, outcome: Outcome) => void;
   /** Called when a seed is rerun, with the reason. */
   readonly onRepeat: (assignment: Assignment, why: string) => void;
-  /** The directory of the built simulator. The default is the directory of this file. */
+  /** The directory of the simulator. The default is the directory of this file. */
   readonly directory?: string;
 }
 
@@ -34,11 +34,11 @@ export class Worker {
   readonly #process: ChildProcess;
   readonly #hangMs: number;
 
-  /** `directory` holds the built simulator, or a mutated copy. A seed that takes longer than `hangMs` counts as hung. */
+  /** `directory` holds the simulator, or a mutated copy. A seed that takes longer than `hangMs` counts as hung. */
   constructor(directory = import.meta.dirname, hangMs = HANG_MS) {
     this.#hangMs = hangMs;
     const stdio: StdioOptions = ["ignore", "ignore", "inherit", "ipc"];
-    this.#process = fork(join(directory, "worker.js"), { stdio, execArgv: [] });
+    this.#process = fork(join(directory, "worker.ts"), { stdio, execArgv: [] });
   }
 
   /** Whether the process can take another seed. */

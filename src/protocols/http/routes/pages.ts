@@ -18,7 +18,6 @@ const TYPES: Readonly<Record<string, string>> = {
   ".html": "text/html; charset=utf-8",
   ".css": "text/css; charset=utf-8",
   ".js": "text/javascript; charset=utf-8",
-  ".mjs": "text/javascript; charset=utf-8",
 };
 
 /** A static file in memory, with its URL path and response headers. */
@@ -28,17 +27,13 @@ interface Page {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-const hashOf = (content: string | Buffer): string => createHash("sha256").update(content).digest("base64");
+const hashOf = (content: Buffer): string => createHash("sha256").update(content).digest("base64");
 
-/**
- * A Content Security Policy that allows only the node's own files and API, and the page's inline import maps.
- */
-function policyOf(file: string, html: string): string {
-  const inline = [...html.matchAll(/<script type="importmap">([\s\S]*?)<\/script>/g)];
-  const scripts = inline.map(([, text = ""]) => `'sha256-${hashOf(text)}'`);
+/** A Content Security Policy that allows only the node's own files and API. */
+function policyOf(file: string): string {
   return [
     "default-src 'none'",
-    `script-src 'self' ${scripts.join(" ")}`,
+    "script-src 'self'",
     "style-src 'self'",
     "img-src data:",
     "connect-src 'self'",
@@ -62,12 +57,7 @@ function pageOf(directory: string, file: string): Page {
       "Cache-Control": "no-cache",
       ETag: `"${hashOf(bytes)}"`,
       ...(file === FOLLOW_STREAM_FILE && { "Access-Control-Allow-Origin": "*" }),
-      ...(isHtml
-        ? {
-            "Content-Security-Policy": policyOf(file, bytes.toString("utf8")),
-            "Referrer-Policy": "no-referrer",
-          }
-        : {}),
+      ...(isHtml && { "Content-Security-Policy": policyOf(file), "Referrer-Policy": "no-referrer" }),
     },
   };
 }

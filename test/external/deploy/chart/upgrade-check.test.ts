@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../../../load/lib/cluster.ts";
-import { builtFile } from "../../../../load/lib/paths.ts";
+import { sourceFile } from "../../../../load/lib/paths.ts";
 import { TcpProxy } from "../../../../load/lib/tcp-proxy.ts";
 import { LoopbackTestbed, type Place } from "../../../../load/lib/testbed.ts";
 import { testDirectory } from "../../../support/cleanup.ts";
@@ -157,7 +157,7 @@ class SeparableTestbed extends LoopbackTestbed {
     });
     this.proxies.push(proxy);
     // Each member connects from an address of its own, by which the proxies recognise it.
-    const dialFrom = `${pathToFileURL(builtFile("load/lib/dial-from.js"))}?host=127.1.0.${id}`;
+    const dialFrom = `${pathToFileURL(sourceFile("load/lib/dial-from.ts"))}?host=127.1.0.${id}`;
     return { ...place, advertised: proxy.address, launcher: ["env", `NODE_OPTIONS=--import=${dialFrom}`] };
   }
 }

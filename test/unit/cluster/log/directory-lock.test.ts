@@ -10,7 +10,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { lockDirectory } from "../../../../cluster/log/directory-lock.ts";
 
 /** The compiled module for the child processes. `npm test` builds it first. */
-const BUILT = fileURLToPath(new URL("../../../../dist/cluster/log/directory-lock.js", import.meta.url));
+const MODULE = fileURLToPath(new URL("../../../../cluster/log/directory-lock.ts", import.meta.url));
 /** A program that tries to lock, prints the result, and holds the lock until its stdin ends. */
 const PROGRAM = `
   const { lockDirectory } = await import(process.argv[1]);
@@ -43,7 +43,7 @@ describe("the directory lock", () => {
 
   /** Spawns a process that tries to take the lock, and returns it with the result that it prints. */
   async function contend(): Promise<{ child: ChildProcess; said: string }> {
-    const child = spawn(process.execPath, ["--input-type=module", "-e", PROGRAM, BUILT, directory], {
+    const child = spawn(process.execPath, ["--input-type=module", "-e", PROGRAM, MODULE, directory], {
       stdio: ["pipe", "pipe", "inherit"],
     });
     children.push(child);
