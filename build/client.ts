@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { MODULES, ROOT } from "./files.ts";
+import { MODULES, ROOT, writeText } from "./files.ts";
 
 /** The options for code that browsers, Bun, Cloudflare Workers and older versions of Node must be able to load. */
 export const PORTABLE = {
@@ -13,24 +13,21 @@ export const PORTABLE = {
   logLevel: "warning",
 } as const;
 
-/** A comment with the licence of the one library that the client contains. */
-function parserNotice(): string {
-  const licence = readFileSync(join(MODULES, "eventsource-parser", "LICENSE"), "utf8");
-  return `/*! Jangada's client (Apache-2.0) contains eventsource-parser:\n\n${licence}*/`;
-}
+/** The licence of the one library that the client contains. */
+const PARSER_LICENCE = readFileSync(join(MODULES, "eventsource-parser", "LICENSE"), "utf8");
 
 /**
  * Bundles the client's modules into its entry points, and one file with the code that they share. Node and a page
  * without a bundler then load two files instead of a hundred. An app's bundler still drops what the app does not use.
  */
 export async function bundleClient(directory: string): Promise<void> {
+  writeText(join(directory, "THIRD-PARTY-LICENSES.txt"), `eventsource-parser\n\n${PARSER_LICENCE}`);
   await build({
     ...PORTABLE,
     entryPoints: ["clients/js/src/index.ts", "clients/js/src/react.ts"],
     outdir: directory,
     splitting: true,
     external: ["react"],
-    banner: { js: parserNotice() },
   });
 }
 
@@ -42,7 +39,7 @@ export async function bundleFollowStream(file: string): Promise<void> {
     outfile: file,
     minify: true,
     lineLimit: 160,
-    banner: { js: parserNotice() },
+    banner: { js: `/*! jangada/follow (Apache-2.0). It contains eventsource-parser:\n\n${PARSER_LICENCE}*/` },
   });
 }
 

@@ -45,7 +45,7 @@ function scopeOf(path: string): Scope {
     if (name) scope.set(name, { isExported, find: () => declared });
     const from = stringOf(statement["source"]) ?? "";
     const source = from.startsWith(".")
-      ? join(dirname(path), from.replace(/js$/, "d.ts"))
+      ? join(dirname(path), from.replace(/ts$/, "d.ts"))
       : ENTRIES.get(from);
     if (source === undefined) continue;
     for (const { imported, local, exported } of under(statement, "specifiers"))
