@@ -106,8 +106,7 @@ export class Duplicates {
   }
 
   #contestOf(first: ProcessIdentity, second: ProcessIdentity): Contest {
-    const contests = this.#contests.get(first.id) ?? new Map<string, Contest>();
-    this.#contests.set(first.id, contests);
+    const contests = this.#contests.getOrInsert(first.id, new Map());
     const nowMs = this.#options.nowMs();
     for (const [key, known] of contests)
       if (!isSameProcess(known.first, first) || nowMs - known.sinceMs > REPORT_MS) contests.delete(key);

@@ -79,8 +79,7 @@ export async function copyFullStore(
   limitMib: number,
 ): Promise<void> {
   const key = `${program} ${limitMib}`;
-  const source = filled.get(key) ?? fillStore(program, limitMib);
-  filled.set(key, source);
+  const source = filled.getOrInsertComputed(key, () => fillStore(program, limitMib));
   copyDirectory(await source, to);
 }
 

@@ -170,9 +170,7 @@ export function groupBy<Thing, Key>(
   const groups = new Map<Key, Thing[]>();
   for (const thing of things) {
     const key = keyOf(thing);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [thing]);
-    else group.push(thing);
+    groups.getOrInsert(key, []).push(thing);
   }
   return groups;
 }

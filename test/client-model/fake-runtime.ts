@@ -68,7 +68,7 @@ export class FakeRuntime {
   }
 
   listen(type: string, listener: Listener): void {
-    this.#listeners.set(type, (this.#listeners.get(type) ?? new Set()).add(listener));
+    this.#listeners.getOrInsert(type, new Set()).add(listener);
   }
 
   /** As in a browser, microtasks run after each listener, while the global `event` is still set. */

@@ -373,9 +373,7 @@ function bytesOf(messages: readonly StoredMessage[]): number {
 function groupedByTopic(messages: readonly StoredMessage[]): Iterable<readonly StoredMessage[]> {
   const byTopic = new Map<number, StoredMessage[]>();
   for (const message of messages) {
-    const of = byTopic.get(message.topic.id);
-    if (of === undefined) byTopic.set(message.topic.id, [message]);
-    else of.push(message);
+    byTopic.getOrInsert(message.topic.id, []).push(message);
   }
   return byTopic.values();
 }

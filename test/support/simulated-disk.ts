@@ -150,10 +150,9 @@ export class SimulatedDisk implements Disk {
         next.#names.set(path, node);
         continue;
       }
-      const twin = copies.get(node) ?? new Inode(node.id);
+      const twin = copies.getOrInsertComputed(node, () => new Inode(node.id));
       twin.bytes = Buffer.from(node.bytes);
       twin.synced = Buffer.from(node.bytes);
-      copies.set(node, twin);
       next.#names.set(path, twin);
     }
     next.#inodes = this.#inodes;

@@ -123,8 +123,7 @@ export class Cluster {
 
   /** Starts a node, or lets one that lags catch up. */
   start(host: string, bySnapshot = false): void {
-    const node = this.nodes.get(host) ?? new this.#Node(this.#replicated, this.#clock);
-    this.nodes.set(host, node);
+    const node = this.nodes.getOrInsertComputed(host, () => new this.#Node(this.#replicated, this.#clock));
     node.isLagging = false;
     if (bySnapshot) node.installSnapshot();
     else node.catchUp();

@@ -85,9 +85,7 @@ export class Hosts {
   }
 
   get(name: HostName): Promise<Host> {
-    const host = this.#started.get(name) ?? this.#start(name);
-    this.#started.set(name, host);
-    return host;
+    return this.#started.getOrInsertComputed(name, () => this.#start(name));
   }
 
   async #start(name: HostName): Promise<Host> {

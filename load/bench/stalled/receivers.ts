@@ -129,8 +129,7 @@ export function kernelHeldShare(stallers: readonly Stallable[], due: number): nu
   const byServerPort = new Map<number, ReadonlyMap<number, number>>();
   let most = 0;
   for (const { serverPort, localPort } of stallers) {
-    const held = byServerPort.get(serverPort) ?? bytesInKernel(serverPort);
-    byServerPort.set(serverPort, held);
+    const held = byServerPort.getOrInsertComputed(serverPort, () => bytesInKernel(serverPort));
     most = Math.max(most, held.get(localPort) ?? 0);
   }
   return most / due;

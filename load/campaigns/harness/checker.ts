@@ -93,8 +93,7 @@ function checkBatches(history: History, storedKeys: ReadonlySet<string>, found: 
   const batches = new Map<string, { stored: number; all: number }>();
   for (const { batch, key } of history.attempts()) {
     if (batch === null) continue;
-    const counts = batches.get(batch) ?? { stored: 0, all: 0 };
-    batches.set(batch, counts);
+    const counts = batches.getOrInsert(batch, { stored: 0, all: 0 });
     counts.all += 1;
     if (storedKeys.has(key)) counts.stored += 1;
   }
@@ -183,9 +182,7 @@ export function checkStream(
   const order = new PublisherOrder(history);
   const ids = new Set<string>();
   for (const event of seen) {
-    const ofTopic = seenByTopic.get(event.topic);
-    if (ofTopic === undefined) seenByTopic.set(event.topic, [event]);
-    else ofTopic.push(event);
+    seenByTopic.getOrInsert(event.topic, []).push(event);
     // A duplicate is reported by `compareIds` below, and not as a reordering.
     if (!ids.has(event.id) && !order.rises(event.key)) {
       found.push({ kind: "reordered", detail: `${name}: ${event.key} after a later one of its publisher` });

@@ -30,8 +30,7 @@ export async function readStore(
   const connection = new HttpConnection(http);
   try {
     for (const topic of topics) {
-      const stored = store.get(topic) ?? [];
-      store.set(topic, stored);
+      const stored = store.getOrInsert(topic, []);
       const keep = ({ id, offset, payload = "" }: HistoryRecord): void =>
         void stored.push({ id, offset, key: keyInPayload(payload) });
       await readHistory(connection, topic, keep, { after: stored.at(-1)?.id ?? null, pageLimit });

@@ -198,8 +198,7 @@ export class Trial extends Campaign {
     }
     const stores = new Map<number, StoredTopics>();
     for (const { id, http } of [...this.cluster.nodes, ...this.cluster.edges]) {
-      const store = this.#stores.get(id) ?? new Map<string, Stored[]>();
-      this.#stores.set(id, store);
+      const store = this.#stores.getOrInsert(id, new Map());
       for (const [topic, pageLimit] of this.#extraTopics) await readStore(http, [topic], store, pageLimit);
       stores.set(id, await readStore(http, LOAD_TOPICS, store));
     }

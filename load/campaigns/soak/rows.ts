@@ -89,8 +89,7 @@ export class RowReader {
     const number = Number(digits);
     this.#rows.agree(this.#name, id, `${row}:${number}`);
     // Accept any first number, because the subscriber may have joined after the sequence began.
-    const numbering = this.seen.get(row) ?? new Numbering(`${this.#name}: ${row}`, this.#rows.report, number);
-    this.seen.set(row, numbering);
+    const numbering = this.seen.getOrInsertComputed(row, () => new Numbering(`${this.#name}: ${row}`, this.#rows.report, number));
     numbering.take(number);
   }
 }

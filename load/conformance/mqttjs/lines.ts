@@ -27,8 +27,7 @@ export class Outcomes {
   readonly all = new Map<string, Outcome>();
 
   add({ test, event, detail = "" }: TestLine): void {
-    const outcome = this.all.get(test) ?? { passed: null, detail: "did not end", relayed: false };
-    this.all.set(test, outcome);
+    const outcome = this.all.getOrInsert(test, { passed: null, detail: "did not end", relayed: false });
     if (event === "relayed") outcome.relayed = true;
     if (event === "began" || event === "relayed" || outcome.passed === false) return;
     outcome.passed = event === "passed";

@@ -106,8 +106,7 @@ export class PathNode {
     for (const path of this.continuing) {
       const key = keyOf(path[this.#depth] ?? "");
       if (key === null) continue;
-      const child = children.get(key) ?? new PathNode(this.#depth + 1, this.#budget);
-      children.set(key, child);
+      const child = children.getOrInsertComputed(key, () => new PathNode(this.#depth + 1, this.#budget));
       child.add(path);
     }
     return children;

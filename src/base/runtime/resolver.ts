@@ -70,8 +70,7 @@ export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
     if (!asked.has(name) && asked.size >= NAMES_MAX)
       return Promise.reject(new Error("too many names wait for the name server"));
     if (isUrgent) urgent.add(name);
-    const result = asked.get(name) ?? inTurn(name);
-    asked.set(name, result);
+    const result = asked.getOrInsertComputed(name, () => inTurn(name));
     const last = known.get(name)?.addresses;
     if (!last) return result;
     return new Promise((found, failed) => {

@@ -74,8 +74,7 @@ export function createDialer(parts: ConnectParts): Dialer {
   const echoes = new WeakMap<BridgeSettings, Echoes>();
   return {
     open(settings, url, listener) {
-      const known = echoes.get(settings) ?? new Echoes(parts.clock);
-      echoes.set(settings, known);
+      const known = echoes.getOrInsertComputed(settings, () => new Echoes(parts.clock));
       return new MqttLink(parts, settings, new URL(url), listener, known);
     },
   };

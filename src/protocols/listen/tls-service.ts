@@ -183,8 +183,7 @@ export class HandshakeQueue {
 
   /** Queues a TLS handshake. `begin` is called when it may start. */
   add(protocol: string, begin: () => void): Cancel {
-    const queue = this.#queues.get(protocol) ?? new AdaptiveLifo(this.#clock);
-    this.#queues.set(protocol, queue);
+    const queue = this.#queues.getOrInsertComputed(protocol, () => new AdaptiveLifo(this.#clock));
     // Node.js does the expensive work on a ClientHello one tick after the handshake starts. Use the
     // scheduler's promise API, which waits for that tick before it starts the next task.
     void this.#clock.scheduler.nextTurn(`TLS ${protocol}`).then(() => queue.take()?.());

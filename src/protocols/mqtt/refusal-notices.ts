@@ -209,8 +209,7 @@ export class RefusedConnects {
       this.#logger.debug({ address, code, detail }, "connection refused");
       return;
     }
-    const log = this.#logs.get(code) ?? new RateLimitedLog(this.#logger, this.#clock);
-    this.#logs.set(code, log);
+    const log = this.#logs.getOrInsertComputed(code, () => new RateLimitedLog(this.#logger, this.#clock));
     log.warn(
       `${host} ${user} ${clientId}`,
       { clientId: clientId || undefined, user, address, code, detail },

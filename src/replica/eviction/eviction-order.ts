@@ -84,9 +84,7 @@ export function* findIdleTopics(search: IdleSearch): Generator<void, IdleTopics>
     if (topic.newestPosition >= newestFrom && !topic.isDayOld) continue;
     if (topic.rank < SHORT_RANKS && COMMON_FACTOR * topic.pattern.count <= commonest)
       topic.rank += SHORT_RANKS;
-    const ofUser = byUser.get(topic.user);
-    if (ofUser === undefined) byUser.set(topic.user, [topic]);
-    else ofUser.push(topic);
+    byUser.getOrInsert(topic.user, []).push(topic);
     idleCount += 1;
   }
   const countOf = (share: number): number =>

@@ -45,9 +45,7 @@ function jobsByRule({ topics }: Machine, open: Iterable<ConsumerJob>): Map<strin
   const byRule = new Map<string, ConsumerJob[]>();
   for (const job of [...open].sort((one, other) => one.position - other.position)) {
     const rule = ruleOfTopic(topics.byId(job.lane)?.name ?? "");
-    const jobs = byRule.get(rule) ?? [];
-    byRule.set(rule, jobs);
-    jobs.push(job);
+    byRule.getOrInsert(rule, []).push(job);
   }
   return byRule;
 }

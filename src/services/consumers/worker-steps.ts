@@ -26,7 +26,7 @@ export function commandsOf(steps: readonly Step[]): string[] {
   const flagsByStart = new Map<string, Set<string>>();
   for (const { command } of steps) {
     const [start = command] = /^jangada consumer set \S+/.exec(command) ?? [];
-    flagsByStart.set(start, (flagsByStart.get(start) ?? new Set<string>()).add(command.slice(start.length)));
+    flagsByStart.getOrInsert(start, new Set()).add(command.slice(start.length));
   }
   return [...flagsByStart].map(([start, flags]) => {
     if (flags.size > 1) flags.delete(UNKNOWN_WORKER);

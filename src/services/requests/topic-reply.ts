@@ -97,7 +97,7 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
     for (const message of messages.toReversed()) {
       const correlation = correlationOf(message.properties);
       const add = (name: string, value: string): void => {
-        replies.set(name, (replies.get(name) ?? new Map()).set(keyOf(value, correlation), message));
+        replies.getOrInsert(name, new Map()).set(keyOf(value, correlation), message);
       };
       if (correlation !== "" || !isLate(message)) add(NO_FIELD, "");
       for (const [name, value] of this.#fields.valuesOf(this.#filter, message)) add(name, value);
@@ -153,8 +153,7 @@ export class TopicReplies {
     const { filter, field } = wanted;
     const fieldName = field === null ? NO_FIELD : fieldNameOf(field.path);
     const removeField = field && this.#fields.add(filter, field.path);
-    const index = this.#indexes.get(filter) ?? new ReplyIndex(filter, this.#fields);
-    this.#indexes.set(filter, index);
+    const index = this.#indexes.getOrInsertComputed(filter, () => new ReplyIndex(filter, this.#fields));
     index.requests += 1;
     const lost = (): void => found(null);
     const subscription = this.#broker.subscribe({

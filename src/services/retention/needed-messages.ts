@@ -264,9 +264,7 @@ export class NeededMessages {
   async #readersByUser(): Promise<Iterable<readonly Reader[]>> {
     const byUser = new Map<string, Reader[]>();
     const add = (user: string, reader: Reader): void => {
-      const readers = byUser.get(user);
-      if (readers === undefined) byUser.set(user, [reader]);
-      else readers.push(reader);
+      byUser.getOrInsert(user, []).push(reader);
     };
     await this.#eachSession((session) => session.isPersistent && add(session.identity.user, session));
     // A shared subscription or consumer may have several read positions. Group them into one list per

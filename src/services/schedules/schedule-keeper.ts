@@ -199,9 +199,8 @@ export class ScheduleKeeper {
   }
 
   #add({ user, number, dueMs }: RepeatingPublish): void {
-    const queue = this.#queues.get(user) ?? new ScheduleQueue();
+    const queue = this.#queues.getOrInsertComputed(user, () => new ScheduleQueue());
     queue.add({ number, dueMs, foundMs: 0 });
-    this.#queues.set(user, queue);
   }
 
   #enqueueDue(nowMs: number): void {

@@ -98,12 +98,7 @@ export class Validators {
       this.#compiler = undefined;
       this.#revision = revision;
     }
-    let validate = this.#byText.get(text);
-    if (validate === undefined) {
-      validate = this.#compile(text);
-      this.#byText.set(text, validate);
-    }
-    return validate;
+    return this.#byText.getOrInsertComputed(text, () => this.#compile(text));
   }
 
   /** Another release may have accepted a schema that this one cannot compile. No payload passes unchecked then. */

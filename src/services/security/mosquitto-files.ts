@@ -207,9 +207,7 @@ function passwordReader(lineOf: Map<string, number>, found: Findings): LineReade
 
 function aclReader({ topics, patterns }: Acl, found: Findings): LineReader {
   const rulesOf = (subject: string): AclRule[] => {
-    const rules = topics.get(subject) ?? [];
-    topics.set(subject, rules);
-    return rules;
+    return topics.getOrInsert(subject, []);
   };
   // `topic` lines before the first `user` line apply to anonymous clients.
   let subject = ANONYMOUS;

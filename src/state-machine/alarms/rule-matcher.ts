@@ -50,8 +50,7 @@ export class RuleMatcher {
     if (cache instanceof AlarmMatch && !cache.isStale) return cache.rules;
     const rules = [...this.#trie.match(topic.name)].sort(inOrder);
     const key = rules.map(({ number }) => number).join();
-    const match = this.#matches.get(key) ?? new AlarmMatch(rules);
-    this.#matches.set(key, match);
+    const match = this.#matches.getOrInsertComputed(key, () => new AlarmMatch(rules));
     topic.cache = match;
     return match.rules;
   }

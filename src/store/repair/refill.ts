@@ -294,9 +294,7 @@ class RecoveredMessages {
   #byTopic(): Map<number, StoredMessage[]> {
     const byTopic = new Map<number, StoredMessage[]>();
     for (const message of this.#sorted()) {
-      const own = byTopic.get(message.topic.id) ?? [];
-      own.push(message);
-      byTopic.set(message.topic.id, own);
+      byTopic.getOrInsert(message.topic.id, []).push(message);
     }
     return byTopic;
   }

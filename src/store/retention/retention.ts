@@ -350,21 +350,14 @@ export class RetentionRound implements RetentionOutcome {
     await this.#scheduler.each(this.#segments.table.states(), (state) => {
       const pool = poolOf(state.account);
       if (pool === undefined || state.messages === 0) return;
-      const topics = pools.get(pool);
-      if (topics === undefined) pools.set(pool, [state]);
-      else topics.push(state);
+      pools.getOrInsert(pool, []).push(state);
     });
     await evict(this.#segments.catalog, this.plan, pools);
   }
 
   async #measureRules(): Promise<void> {
     const statsOf = ({ filter }: RetentionRule): RetentionRuleStats => {
-      let stats = this.rules.get(filter);
-      if (stats === undefined) {
-        stats = { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false };
-        this.rules.set(filter, stats);
-      }
-      return stats;
+      return this.rules.getOrInsert(filter, { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false });
     };
     for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
       if (rule !== undefined) statsOf(rule).diskBytes += Math.round(bytes);

@@ -31,8 +31,7 @@ export class TableWriter {
 
   /** Fills the current row of a table. NaN leaves a cell empty. */
   set(table: string, values: readonly number[]): void {
-    const columns = this.#tables.get(table) ?? [];
-    this.#tables.set(table, columns);
+    const columns = this.#tables.getOrInsert(table, []);
     values.forEach((value, at) => {
       columns[at] ??= [];
       columns[at][this.#row] = value;

@@ -59,9 +59,7 @@ export class PlayedSite {
   }
 
   lock(name: string): PlayedLock {
-    const lock = this.locks.get(name) ?? new PlayedLock();
-    this.locks.set(name, lock);
-    return lock;
+    return this.locks.getOrInsertComputed(name, () => new PlayedLock());
   }
 }
 

@@ -14,8 +14,7 @@ export class Table {
 
   add(scope: Scope, point: string, hit: boolean, violations: number): void {
     const name = `${scope}: ${point}`;
-    const row = this.#rows.get(name) ?? { hits: 0, violations: 0 };
-    this.#rows.set(name, row);
+    const row = this.#rows.getOrInsert(name, { hits: 0, violations: 0 });
     row.hits += Number(hit);
     row.violations += violations;
   }

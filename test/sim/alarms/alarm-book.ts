@@ -244,8 +244,7 @@ export class AlarmBook {
   }
 
   #owe({ name }: Rule, topic: string, change: string): void {
-    const owed = this.#owed.get(alarmOf(name, topic)) ?? [];
-    this.#owed.set(alarmOf(name, topic), owed);
+    const owed = this.#owed.getOrInsert(alarmOf(name, topic), []);
     if (owed.length < CHANGES_MAX) owed.push(change);
     else owed.pop();
   }

@@ -146,8 +146,7 @@ export class Interest {
     ).length;
     world.check(this.#passes.length > 0, () => `${name} gets ${id} as retained, and never asked for such`);
     world.check(asked > 0, () => `${name} gets ${id} as retained, which it was not when it was asked for`);
-    const times = this.#retained.get(position) ?? { all: 0, first: 0 };
-    this.#retained.set(position, times);
+    const times = this.#retained.getOrInsert(position, { all: 0, first: 0 });
     times.all += 1;
     if (!dup) times.first += 1;
     world.check(times.first <= asked, () => `${name} gets ${id} as retained once more than it asked for it`);

@@ -82,8 +82,7 @@ export class ShareBook {
     for (const [i, { filter, share, qos }] of subscriptions.entries()) {
       if (share === "" || answers[i]?.refused !== null) continue;
       const key = keyOf(share, filter);
-      const present = this.#shares.get(key) ?? new Share(filter);
-      this.#shares.set(key, present);
+      const present = this.#shares.getOrInsertComputed(key, () => new Share(filter));
       present.members.set(session, qos);
       present.sessions.add(session);
       if (qos === 2) present.atTwo.add(session);

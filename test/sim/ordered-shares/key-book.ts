@@ -121,8 +121,6 @@ export class KeyBook {
       .split("/")
       .slice(0, this.#levels || undefined)
       .join("/");
-    const key = this.#keys.get(name) ?? new Key();
-    this.#keys.set(name, key);
-    return key;
+    return this.#keys.getOrInsertComputed(name, () => new Key());
   }
 }

@@ -50,8 +50,7 @@ export class Stream {
   message(topicId: number, detail: Detail = {}): StoredMessage {
     const offset = this.#offsets.get(topicId) ?? 0;
     this.#offsets.set(topicId, offset + 1);
-    const topic = this.#topics.get(topicId) ?? topicOf(topicId);
-    this.#topics.set(topicId, topic);
+    const topic = this.#topics.getOrInsertComputed(topicId, () => topicOf(topicId));
     const position = this.all.length + 1;
     const payload = detail.payload ?? `payload ${position}`;
     const message: StoredMessage = {

@@ -92,8 +92,7 @@ it.each(Array.from({ length: sample(8, 300) }, (_, n) => n + 1))(
         expectNews([...devices].map(([name, one]) => [name, one.waitsUntil(timeMs)]));
       } else {
         const name = `hook${chance.whole(0, 9)}`;
-        const webhook = webhooks.get(name) ?? { topics: new Set<string>(), owed: [] };
-        webhooks.set(name, webhook);
+        const webhook = webhooks.getOrInsertComputed(name, () => ({ topics: new Set<string>(), owed: [] }));
         if (device.isRaised && !webhook.topics.has(topic)) webhook.owed.push(topic);
         const filters = [...webhook.topics.add(topic)].map((one) => `$alarms/high/${one}`);
         expectNews([], put(cluster.machine, name, { filters, destination: "{}", order: "none" }));

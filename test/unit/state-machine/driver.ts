@@ -81,9 +81,7 @@ export class Driver {
   }
 
   #origin(node: string): { incarnation: number; sequence: number } {
-    const known = this.#origins.get(node) ?? { incarnation: 1, sequence: 0 };
-    this.#origins.set(node, known);
-    return known;
+    return this.#origins.getOrInsert(node, { incarnation: 1, sequence: 0 });
   }
 }
 

@@ -67,8 +67,7 @@ export class RepeatedHours {
       throw new ConfigError(
         `more than ${HELD_ROWS_MAX} rows are in hours that the clocks repeat; import fewer sensors at a time with --where`,
       );
-    const hours = this.#held.get(sensor) ?? [];
-    this.#held.set(sensor, hours);
+    const hours = this.#held.getOrInsert(sensor, []);
     const hour = hours.find(([first = held]) => Math.abs(first.laterMs - held.laterMs) < DAY_MS);
     if (hour === undefined) hours.push([held]);
     else hour.push(held);

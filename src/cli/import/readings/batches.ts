@@ -73,9 +73,7 @@ function payloadsOf(entries: Iterable<Entry>, { fields }: TargetTopic): unknown[
   const groups = new Map<TargetField["group"], Entry[]>();
   for (const entry of entries) {
     const { group } = fields[entry[3]] as TargetField;
-    const members = groups.get(group);
-    if (members === undefined) groups.set(group, [entry]);
-    else members.push(entry);
+    groups.getOrInsert(group, []).push(entry);
   }
   return [...groups.values()].map((group) => payloadOf(group, fields));
 }

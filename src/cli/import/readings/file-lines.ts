@@ -54,8 +54,7 @@ export class FileLines {
     if (this.#paths.length === 1) return undefined;
     const series = new Map<string, { timeMs: number; readonly files: number[] }>();
     for (const [topic, timeMs, number, field] of sorted) {
-      const seen = series.get(`${topic} ${field}`) ?? { timeMs: 0, files: [] };
-      series.set(`${topic} ${field}`, seen);
+      const seen = series.getOrInsert(`${topic} ${field}`, { timeMs: 0, files: [] });
       if (seen.timeMs === timeMs) continue;
       seen.timeMs = timeMs;
       const file = this.#fileAt(number);

@@ -52,9 +52,8 @@ export class RowFilter {
     for (const text of texts) {
       const [, name, sign, value = ""] = /^(.*?[^\s!<>=])\s*(!=|==?)\s*(.*)$/.exec(text.trim()) ?? [];
       if (name === undefined) throw new ConfigError("flag --where: must be NAME=VALUE or NAME!=VALUE");
-      const condition = this.#conditions.get(name) ?? { only: [], except: [] };
+      const condition = this.#conditions.getOrInsert(name, { only: [], except: [] });
       condition[sign === "!=" ? "except" : "only"].push(value.replace(/^(["'])(.*)\1$/, "$2"));
-      this.#conditions.set(name, condition);
     }
     this.names = [...this.#conditions.keys()];
   }

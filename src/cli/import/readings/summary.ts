@@ -43,8 +43,7 @@ export class Summary {
   }
 
   describeFile(path: string, lines: readonly string[]): void {
-    const format = this.#formats.get(lines.join("\n")) ?? { lines, paths: [] };
-    this.#formats.set(lines.join("\n"), format);
+    const format = this.#formats.getOrInsert(lines.join("\n"), { lines, paths: [] });
     format.paths.push(path);
   }
 

@@ -176,9 +176,7 @@ export const revocationRoutes: readonly Route[] = [
       const permitted = new Map<string, boolean>();
       const isListed = (name: string): boolean => {
         if (issuer !== undefined) return name === issuer;
-        const isPermitted = permitted.get(name) ?? mayRevoke(context, identity, name);
-        permitted.set(name, isPermitted);
-        return isPermitted;
+        return permitted.getOrInsertComputed(name, () => mayRevoke(context, identity, name));
       };
       await systemScheduler.each(context.broker.state.access.revocations.all(), (revocation) => {
         if (revocation.by === "serial" || !isListed(revocation.issuer)) return;

@@ -77,8 +77,7 @@ export class LatestSource {
       this.#byInterval.delete(latestMs);
     }
     for (const [latestMs, ranges] of wanted) {
-      const sink = this.#byInterval.get(latestMs) ?? new IntervalSink(this.#options, latestMs);
-      this.#byInterval.set(latestMs, sink);
+      const sink = this.#byInterval.getOrInsertComputed(latestMs, () => new IntervalSink(this.#options, latestMs));
       sink.set(ranges);
     }
   }

@@ -66,9 +66,7 @@ function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly
   for (const subscription of subscriptions) {
     if (subscription.share !== "" || subscription.qos === 0) continue;
     const above = Math.max(live.through, subscription.since);
-    const group = groups.get(above);
-    if (group === undefined) groups.set(above, [subscription]);
-    else group.push(subscription);
+    groups.getOrInsert(above, []).push(subscription);
   }
   return groups;
 }

@@ -160,11 +160,7 @@ export class LoadAverages {
     if (elapsedMs <= 0) return;
     this.#atMs = nowMs;
     for (const [name, total] of Object.entries(totals)) {
-      let averaged = this.#averaged.get(name);
-      if (averaged === undefined) {
-        averaged = { total: 0, perMinute: SPANS.map(() => 0) };
-        this.#averaged.set(name, averaged);
-      }
+      const averaged = this.#averaged.getOrInsertComputed(name, () => ({ total: 0, perMinute: SPANS.map(() => 0) }));
       const present = ((total - averaged.total) * MINUTE_MS) / elapsedMs;
       averaged.total = total;
       for (const [index, [, spanMs]] of SPANS.entries()) {

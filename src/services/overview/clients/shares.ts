@@ -22,9 +22,7 @@ export async function groupsByName({ shares }: ShareState): Promise<Map<string, 
   const byName = new Map<string, SharedGroupView[]>();
   for (const name of shares.settings.byName.keys()) byName.set(name, []);
   await systemScheduler.each([...shares.byNumber.values()], (group) => {
-    const groups = byName.get(group.share);
-    if (groups === undefined) byName.set(group.share, [group]);
-    else groups.push(group);
+    byName.getOrInsert(group.share, []).push(group);
   });
   return byName;
 }

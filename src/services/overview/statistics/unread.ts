@@ -141,8 +141,7 @@ export class UnreadCounter {
     for (const [filter, after] of cursors) {
       if (after >= head) continue;
       const key = `${Math.floor(Math.log2(head - after))} ${filter}`;
-      const cohort = cohorts.get(key) ?? { filter, after, readers: 0, picks: [], isSampled: false };
-      cohorts.set(key, cohort);
+      const cohort = cohorts.getOrInsert(key, { filter, after, readers: 0, picks: [], isSampled: false });
       cohort.after = Math.min(cohort.after, after);
       cohort.readers += 1;
       parts.push({ cohort, after });

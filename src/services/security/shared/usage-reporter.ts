@@ -103,8 +103,7 @@ export class UsageReporter implements UsageSharing {
   }
 
   #add(account: UserAccount, isUrgent: boolean): Claim[] {
-    const claims = this.#due.get(account) ?? [];
-    this.#due.set(account, claims);
+    const claims = this.#due.getOrInsert(account, []);
     if (isUrgent && !this.#isUrgent) {
       this.#isUrgent = true;
       this.#cancelRound?.();

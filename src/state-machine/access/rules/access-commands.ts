@@ -101,8 +101,7 @@ function subjectWithTooManyDenials(
   const keyOf = ({ right, filter }: AccessGrant): string => `${right} ${filter}`;
   for (const change of changes) {
     if (change.op !== "deny" && change.op !== "undeny") continue;
-    const rules = after.get(change.to) ?? new Set(access.denialsTo(change.to).map(keyOf));
-    after.set(change.to, rules);
+    const rules = after.getOrInsertComputed(change.to, () => new Set(access.denialsTo(change.to).map(keyOf)));
     if (change.op === "deny") rules.add(keyOf(change));
     else rules.delete(keyOf(change));
   }

@@ -36,8 +36,7 @@ export class SilenceRestarter implements RefusalObserver {
   }
 
   refused(user: string, { writes }: Needs): void {
-    const owners = this.#owners.get(user) ?? new Set<string>();
-    this.#owners.set(user, owners);
+    const owners = this.#owners.getOrInsert(user, new Set());
     this.#addOwner(owners, user);
     for (const { topic } of writes)
       if (this.#topics.size < TOPICS_PER_REVIEW_MAX) this.#topics.set(topic, owners);

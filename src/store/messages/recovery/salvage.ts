@@ -198,9 +198,7 @@ export class Salvage {
         if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         for (const entry of entries.filter((it) => it.offset >= offset && it.offset < listed.end)) {
           const own = index.groupAt(entry.firstPosition);
-          const rows = listed.byGroup.get(own) ?? [];
-          rows.push(entry);
-          listed.byGroup.set(own, rows);
+          listed.byGroup.getOrInsert(own, []).push(entry);
         }
       }
       index.unload();
