@@ -132,8 +132,7 @@ export class Reads {
   async #ask(): Promise<LogIndex> {
     const { monotonicMs, after } = this.#options;
     const deadlineMs = monotonicMs() + readTimeoutMs(this.#options);
-    let onResponse: (index: LogIndex) => void = () => undefined;
-    const firstResponse = new Promise<LogIndex>((resolve) => (onResponse = resolve));
+    const { promise: firstResponse, resolve: onResponse } = Promise.withResolvers<LogIndex>();
     while (monotonicMs() < deadlineMs) {
       const attempt = this.#askLeader(deadlineMs - monotonicMs()).then(onResponse, (error) => {
         if (error instanceof ClusterError && error.code === "shutdown") throw error;

@@ -6,8 +6,11 @@ import { systemCode } from "./errors.ts";
 
 /**
  * An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...).
+ *
+ * Open a file for reading with `await using`. Close one that is written in a `finally` block: if a write and the close
+ * both fail, `using` throws a `SuppressedError`, which has no code by which to tell a full disk from a broken one.
  */
-export interface DiskFile {
+export interface DiskFile extends AsyncDisposable {
   /**
    * Writes `parts` in sequence at `position`. Returns the bytes written, which may be fewer than all: see
    * `writeFully`.
@@ -133,13 +136,9 @@ export async function readFully(
 
 /** Reads a small file into memory. */
 export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
-  const file = await disk.open(path, "read");
-  try {
-    const bytes = Buffer.allocUnsafeSlow(await file.size());
-    return bytes.subarray(0, await readFully(file, bytes, 0));
-  } finally {
-    await file.close();
-  }
+  await using file = await disk.open(path, "read");
+  const bytes = Buffer.allocUnsafeSlow(await file.size());
+  return bytes.subarray(0, await readFully(file, bytes, 0));
 }
 
 /**

@@ -87,6 +87,10 @@ class NodeFile implements DiskFile {
   close(): Promise<void> {
     return settle((done) => fs.close(this.#fd, done));
   }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  * V8 keeps a number that was read as a float on the heap, even if it is whole. Storing one in a field that has
  * held only small integers changes the layout of all objects of that shape. V8 then discards the optimised
- * code of the whole commit path, and Node 24 can go on recompiling some functions for as long as an object with
+ * code of the whole commit path, and can go on recompiling some functions for as long as an object with
  * the old layout is in use.
  */
 

@@ -85,12 +85,8 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
  */
 export async function readEndMark(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
-  const file = await disk.open(path, "read");
-  try {
-    return Math.max(...(await readSlots(file, path)));
-  } finally {
-    await file.close();
-  }
+  await using file = await disk.open(path, "read");
+  return Math.max(...(await readSlots(file, path)));
 }
 
 export class EndMark {

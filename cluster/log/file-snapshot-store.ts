@@ -297,12 +297,8 @@ class FileSnapshot implements SnapshotSource {
     use: (file: Awaited<ReturnType<Disk["open"]>>) => Promise<T>,
   ): Promise<T> {
     try {
-      const file = await this.#disk.open(join(this.directory, known.name), "read");
-      try {
-        return await use(file);
-      } finally {
-        await file.close();
-      }
+      await using file = await this.#disk.open(join(this.directory, known.name), "read");
+      return await use(file);
     } catch (error) {
       if (systemCode(error) === "ENOENT") throw this.#corrupt(known.name, "it is missing");
       if (isSnapshotDamage(error)) throw this.#corrupt(known.name, `it is shorter than ${known.bytes} bytes`);
@@ -515,26 +511,18 @@ class SnapshotWriter implements SnapshotSink {
   }
 
   async #copy(name: string, path: string, sourcePath: string, bytes: number): Promise<void> {
-    const source = await this.#disk.open(sourcePath, "read");
-    try {
-      const growing = await this.#open(name, path);
-      growing.crc = await checksumOf(source, { from: 0, to: bytes, crc: 0 }, (chunk, position) =>
-        writeFully(growing.file, [chunk], position),
-      );
-      growing.bytes = bytes;
-    } finally {
-      await source.close();
-    }
+    await using source = await this.#disk.open(sourcePath, "read");
+    const growing = await this.#open(name, path);
+    growing.crc = await checksumOf(source, { from: 0, to: bytes, crc: 0 }, (chunk, position) =>
+      writeFully(growing.file, [chunk], position),
+    );
+    growing.bytes = bytes;
   }
 
   async #checksumOfLink(path: string, bytes: number, known: SnapshotFile | undefined): Promise<number> {
     if (known?.bytes === bytes) return known.crc;
-    const file = await this.#disk.open(path, "read");
-    try {
-      return await checksumOf(file, { from: known?.bytes ?? 0, to: bytes, crc: known?.crc ?? 0 });
-    } finally {
-      await file.close();
-    }
+    await using file = await this.#disk.open(path, "read");
+    return await checksumOf(file, { from: known?.bytes ?? 0, to: bytes, crc: known?.crc ?? 0 });
   }
 
   /**

@@ -239,12 +239,8 @@ export class SegmentPool {
   }
 
   async #sizeOf(path: string): Promise<number> {
-    const file = await this.#disk.open(path, "read");
-    try {
-      return await file.size();
-    } finally {
-      await file.close();
-    }
+    await using file = await this.#disk.open(path, "read");
+    return await file.size();
   }
 
   #nextPath(kind: "free" | "tmp"): string {

@@ -166,14 +166,12 @@ export class ClusterNode {
   /** The node's local status, or null if it does not respond in time. */
   async status(): Promise<ClusterStatus | null> {
     if (!this.running || this.#paused) return null;
-    const connection = new HttpConnection(this.http, STATUS_TIMEOUT_MS);
+    using connection = new HttpConnection(this.http, STATUS_TIMEOUT_MS);
     try {
       const answer = await connection.ask("GET", "/cluster?consistency=local");
       return answer.status === 200 ? (JSON.parse(answer.body) as ClusterStatus) : null;
     } catch {
       return null;
-    } finally {
-      connection.close();
     }
   }
 }

@@ -62,6 +62,10 @@ export class HttpConnection {
   close(): void {
     this.#agent.destroy();
   }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
 }
 
 export type Request = Parameters<HttpConnection["ask"]>;

@@ -21,10 +21,7 @@ export function markedEncoding([first, second, third]: Uint8Array): "utf-8" | "u
 
 /** Returns a decoder that throws on invalid bytes. Throws `RangeError` if the encoding is unknown. */
 export function strictDecoder(encoding: string): TextDecoder {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  // Node 20 reads Windows-1252 as Latin-1, which has no euro sign, until the decoder has been used on a stream.
-  if (decoder.encoding === "windows-1252") decoder.decode(new Uint8Array(), { stream: true });
-  return decoder;
+  return new TextDecoder(encoding, { fatal: true });
 }
 
 /** Decodes one file, whole or in chunks, and removes its byte order mark. */

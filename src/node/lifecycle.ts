@@ -77,13 +77,11 @@ export class Lifecycle {
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
     this.#leaderlessSinceMs = clock.monotonicMs();
-    let resolveFailed: (error: Error) => void = () => undefined;
-    this.failed = new Promise((resolve) => {
-      resolveFailed = resolve;
-    });
+    const failure = Promise.withResolvers<Error>();
+    this.failed = failure.promise;
     this.fail = (error) => {
       this.phase = "stopping";
-      resolveFailed(error);
+      failure.resolve(error);
     };
   }
 

@@ -29,10 +29,7 @@ import { workerConfig } from "./workers/sizing.ts";
 let arrivals: Arrivals | undefined;
 let renewTls = (_tls: SentTls): void => undefined;
 let isServing = false;
-let askToStop = (): void => undefined;
-const stopAsked = new Promise<void>((resolve) => {
-  askToStop = resolve;
-});
+const { promise: stopAsked, resolve: askToStop } = Promise.withResolvers<void>();
 
 function tell(message: FromWorker, then = (): void => undefined, server?: Server): void {
   process.send?.(message, server, undefined, then);

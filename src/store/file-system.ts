@@ -3,7 +3,6 @@
  * uses.
  */
 import { execFile } from "node:child_process";
-import type { StatsFs } from "node:fs";
 import { link, mkdtemp, open, rm, statfs } from "node:fs/promises";
 import Module from "node:module";
 import { join } from "node:path";
@@ -19,10 +18,8 @@ export interface DiskSpace {
   readonly totalBytes: number;
 }
 
-const USUAL_BLOCK_BYTES = 4_096;
 /** A failed write is attributed to a full disk if fewer than this many bytes are free. */
 const FREE_BYTES_MIN = 1024 * 1024;
-const blockBytesByPath = new Map<string, Promise<number>>();
 
 /**
  * Returns the free and total space of the disk that contains `path`, or `null` if the system does not report
@@ -32,7 +29,9 @@ export async function diskSpace(path: string): Promise<DiskSpace | null> {
   const stats = await statfs(path).catch(() => null);
   // A FUSE file system without statfs reports zeros.
   if (stats === null || stats.blocks === 0) return null;
-  const unit = await blockBytes(path, stats);
+  // Linux counts blocks in `frsize`. Its `bsize` is the preferred transfer size, which is 256 times larger on a bind
+  // mount from a Mac.
+  const unit = process.platform === "linux" ? stats.frsize : stats.bsize;
   return { freeBytes: stats.bavail * unit, totalBytes: stats.blocks * unit };
 }
 
@@ -40,26 +39,6 @@ export async function diskSpace(path: string): Promise<DiskSpace | null> {
 export async function isFull(path: string): Promise<boolean> {
   const space = await diskSpace(path);
   return space !== null && space.freeBytes < FREE_BYTES_MIN;
-}
-
-/**
- * Returns the size in bytes of the blocks that `statfs` counts.
- *
- * macOS counts in `bsize`, and Linux in `frsize`. On Linux, `bsize` is the preferred transfer size, which is
- * 256 times larger on a bind mount from a Mac. Older Node versions lack `frsize`, so this runs stat(1), once
- * per path.
- */
-async function blockBytes(path: string, { bsize, frsize }: StatsFs & { frsize?: number }): Promise<number> {
-  if (process.platform !== "linux") return bsize;
-  if (frsize !== undefined || bsize <= USUAL_BLOCK_BYTES) return frsize || bsize;
-  const asked =
-    blockBytesByPath.get(path) ??
-    run("stat", ["-f", "-c", "%S", "--", path]).then(
-      ({ stdout }) => Number(stdout),
-      () => 0,
-    );
-  blockBytesByPath.set(path, asked);
-  return (await asked) || bsize;
 }
 
 /** The `statfs` type numbers of the Linux file systems that are known to support everything a node uses. */

@@ -3,7 +3,7 @@
  * reported as a finding, and a new process continues with the corpus so far.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Finding, FuzzFigures } from "./fuzzer.ts";
@@ -87,12 +87,9 @@ interface Life {
 
 /** Fuzzes one target until all inputs have been tried, the time is up, or too many processes have crashed or hung. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
-  const home = mkdtempSync(join(tmpdir(), "jangada-fuzz-"));
-  try {
-    return await runLives(options, home);
-  } finally {
-    rmSync(home, { recursive: true, force: true });
-  }
+  using temporary = mkdtempDisposableSync(join(tmpdir(), "jangada-fuzz-"));
+  const home = temporary.path;
+  return await runLives(options, home);
 }
 
 async function runLives(options: CampaignOptions, home: string): Promise<CampaignResult> {

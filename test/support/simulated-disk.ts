@@ -279,6 +279,9 @@ export class SimulatedDisk implements Disk {
       truncate: (size) => this.#call("truncate").then(() => truncate(inode, size)),
       size: () => this.#call("size").then(() => inode.bytes.byteLength),
       close: () => this.#call("close").then(() => undefined),
+      [Symbol.asyncDispose]() {
+        return this.close();
+      },
     };
   }
 

@@ -107,7 +107,7 @@ async function flood({ cluster }: Course, name: string, at: number, goOn: () => 
   while (goOn()) {
     const node = cluster.running[at % cluster.running.length];
     if (node === undefined) return done;
-    const connection = new HttpConnection(node.http);
+    using connection = new HttpConnection(node.http);
     try {
       while (goOn()) {
         const { status } = await connection.ask("POST", `${topicPath(FLOOD_TOPIC)}/messages`, body, {
@@ -118,8 +118,6 @@ async function flood({ cluster }: Course, name: string, at: number, goOn: () => 
       }
     } catch {
       await delay(50);
-    } finally {
-      connection.close();
     }
   }
   return done;

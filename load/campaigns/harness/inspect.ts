@@ -27,18 +27,14 @@ export async function readStore(
   store = new Map<string, Stored[]>(),
   pageLimit?: number,
 ): Promise<StoredTopics> {
-  const connection = new HttpConnection(http);
-  try {
-    for (const topic of topics) {
-      const stored = store.getOrInsert(topic, []);
-      const keep = ({ id, offset, payload = "" }: HistoryRecord): void =>
-        void stored.push({ id, offset, key: keyInPayload(payload) });
-      await readHistory(connection, topic, keep, { after: stored.at(-1)?.id ?? null, pageLimit });
-    }
-    return store;
-  } finally {
-    connection.close();
+  using connection = new HttpConnection(http);
+  for (const topic of topics) {
+    const stored = store.getOrInsert(topic, []);
+    const keep = ({ id, offset, payload = "" }: HistoryRecord): void =>
+      void stored.push({ id, offset, key: keyInPayload(payload) });
+    await readHistory(connection, topic, keep, { after: stored.at(-1)?.id ?? null, pageLimit });
   }
+  return store;
 }
 
 /** Checks that each node's store matches the history and the first node's store. `stores` is keyed by node id. */

@@ -99,10 +99,7 @@ export class KeptSession {
   async #connect(node: ClusterNode): Promise<Promise<void> | null> {
     const { name, level, login, events, ackDelayMs, will, report, onAttempt, onLost } = this.#options;
     const onOutcome = onAttempt?.(node);
-    let over: () => void = () => undefined;
-    const closed = new Promise<void>((resolve) => {
-      over = resolve;
-    });
+    const { promise: closed, resolve: over } = Promise.withResolvers<void>();
     try {
       const { client, sessionPresent } = await StrictClient.open(
         node.mqtt,

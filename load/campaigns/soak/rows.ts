@@ -89,7 +89,10 @@ export class RowReader {
     const number = Number(digits);
     this.#rows.agree(this.#name, id, `${row}:${number}`);
     // Accept any first number, because the subscriber may have joined after the sequence began.
-    const numbering = this.seen.getOrInsertComputed(row, () => new Numbering(`${this.#name}: ${row}`, this.#rows.report, number));
+    const numbering = this.seen.getOrInsertComputed(
+      row,
+      () => new Numbering(`${this.#name}: ${row}`, this.#rows.report, number),
+    );
     numbering.take(number);
   }
 }

@@ -47,14 +47,12 @@ function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]):
 
 /** The number of time series in GET /metrics, or `null` if the node does not respond in time. */
 async function metricSeries(node: ClusterNode): Promise<number | null> {
-  const connection = new HttpConnection(node.http, METRICS_TIMEOUT_MS);
+  using connection = new HttpConnection(node.http, METRICS_TIMEOUT_MS);
   try {
     const { status, body } = await connection.ask("GET", "/metrics");
     return status === 200 ? body.split("\n").filter((line) => /^[a-z]/.test(line)).length : null;
   } catch {
     return null;
-  } finally {
-    connection.close();
   }
 }
 

@@ -173,7 +173,7 @@ export const deliveryLimits = {
    * How many outgoing bytes may be buffered in the socket of a new or slow MQTT client before sending pauses.
    * A fast client gets up to `subscriberBufferBytesMax`.
    *
-   * The value must not be below the socket's high-water mark, 64 KiB in newer Node versions. Sending resumes
+   * The value must not be below the socket's high-water mark, which is 64 KiB. Sending resumes
    * on the "drain" event, and Node never emits that for a buffer that stayed below the mark.
    */
   backlogBytesStart: 64 * KIB,

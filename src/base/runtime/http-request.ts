@@ -2,9 +2,8 @@
  * The HTTP client. `roundTrip` makes one request, and `sendRequest` adds redirects and timeouts for calls to
  * a node.
  *
- * Node's `fetch` is not used, for three reasons. It accepts no CA, client certificate or resolver. Its
- * WebAssembly parser delays the exit of a short CLI command by 150 ms. In Node 20.20, it lets the process
- * exit silently if the server closes a connection right after accepting it.
+ * Node's `fetch` is not used, for two reasons. It accepts no CA, client certificate or resolver. Its
+ * WebAssembly parser delays the exit of a short CLI command by 150 ms.
  */
 import http, { type Agent, type ClientRequest, type IncomingMessage, type RequestOptions } from "node:http";
 

@@ -1,5 +1,5 @@
 /**
- * A lightweight Prometheus histogram of durations in seconds. It replaces prom-client's histogram, which
+ * A lightweight Prometheus histogram of durations in seconds. It replaces the Prometheus client's histogram, which
  * looks up labels for every recorded value. That is too slow here, because each publish records three values.
  */
 

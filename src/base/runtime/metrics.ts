@@ -1,5 +1,5 @@
 /**
- * The metrics interface behind `GET /metrics`, and its prom-client implementation. A metric's name is
+ * The metrics interface behind `GET /metrics`, and its implementation with @prometheus-io/client. A metric's name is
  * `jangada_` + subject + unit, followed by `_total` for counters.
  */
 
@@ -119,17 +119,22 @@ export type EventLoopDelays = Readonly<Record<(typeof DELAY_STATISTICS)[number],
 let ofProcess: Registry | undefined;
 
 /**
- * Returns the registry of default process metrics. It is created only once, because prom-client starts a
- * timer and a GC observer that cannot be stopped.
+ * Returns the registry of default process metrics. It is created only once, because the library starts
+ * timers and a GC observer that cannot be stopped.
  */
 function processMetrics(): Registry {
   if (ofProcess === undefined) {
     ofProcess = new Registry();
-    collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
-    // Remove prom-client's event loop delay gauges, whose sampling would wake the process 100 times per
-    // second.
+    collectDefaultMetrics({
+      register: ofProcess,
+      eventLoopMonitoringPrecision: TIMER_MS_MAX,
+      eventLoopUtilizationTimeout: TIMER_MS_MAX,
+    });
+    // Remove the library's metrics of the event loop, whose sampling would wake the process 110 times per second.
     for (const figure of DELAY_STATISTICS) ofProcess.removeSingleMetric(delayName(figure));
-    // prom-client has gauges named `nodejs_active_..._total`, but Prometheus's linter allows the suffix
+    for (const kind of ["summary", "histogram"])
+      ofProcess.removeSingleMetric(`nodejs_eventloop_utilization_${kind}`);
+    // The library has gauges named `nodejs_active_..._total`, but Prometheus's linter allows the suffix
     // `_total` only on counters, not on gauges. Declare them as untyped, which passes the linter without
     // renaming them.
     for (const metric of ofProcess.getMetricsAsArray())
@@ -155,7 +160,7 @@ function addLoopDelays(registry: Registry, take: () => EventLoopDelays): void {
 }
 
 /**
- * Replaces prom-client's `process_open_fds` gauge with an asynchronous one. The original lists file
+ * Replaces the library's `process_open_fds` gauge with an asynchronous one. The original lists file
  * descriptors on the main thread, which stalls a node with many clients at each scrape.
  */
 function replaceOpenDescriptors(registry: Registry): void {
@@ -289,7 +294,7 @@ async function readInTurns(registry: Registry, metrics: readonly { name: string 
 
 class Sum implements Total {
   total = 0;
-  /** Whether the counter was ever incremented. As in prom-client, its series is exported only after that. */
+  /** Whether the counter was ever incremented. As in the library, its series is exported only after that. */
   isCounted = false;
 
   inc(by = 1): void {
@@ -300,7 +305,7 @@ class Sum implements Total {
 
 /**
  * Registers a Prometheus counter with one total for MQTT and one for HTTP, each kept as a plain number. Such
- * counters are incremented very often: twice per subscriber for each batch of messages. prom-client's own
+ * counters are incremented very often: twice per subscriber for each batch of messages. The library's own
  * counter would be too slow, because it hashes its labels on every increment.
  */
 function sumsOf(totals: Metrics["totals"], name: string, help: string): (protocol: ProtocolName) => Total {

@@ -40,9 +40,7 @@ export function tuneStartupOptions(
     ...(mayTune && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
     // Let buffers count towards that growth. V8 otherwise runs a full collection after every few dozen MiB of them,
     // so the cost of a large message would grow with the state. A smaller node has no memory for more garbage.
-    ...(mayTune &&
-      nodeMajor >= 24 &&
-      totalBytes >= 2 * SMALL_BYTES && { "--external-memory-accounted-in-global-limit": null }),
+    ...(mayTune && totalBytes >= 2 * SMALL_BYTES && { "--external-memory-accounted-in-global-limit": null }),
     // Stop V8 from allocating objects directly in the old generation (pretenuring). If messages pile up once,
     // V8 may conclude that they are all long-lived. Later messages could then be freed only by costly full
     // collections.

@@ -9,12 +9,6 @@ import { tuneStartupOptions } from "../../base/runtime/startup-options.ts";
 import { memorySetting } from "./memory-setting.ts";
 
 /**
- * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all
- * file descriptors except the standard streams.
- */
-type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) => never;
-
-/**
  * Matches the arguments and environment variables with which the CLI must not re-execute itself to change its
  * Node.js options. Each indicates something that re-executing would lose: a debugger connection, Node.js
  * permissions, authbind's access to privileged ports, or an inherited file descriptor.
@@ -36,7 +30,6 @@ export async function sizeProcess(argv: string[]): Promise<void> {
  * and the new process would inherit the changed mode.
  */
 function restartSized(): void {
-  const { execve } = process as { execve?: Execve };
   const { execPath, execArgv, argv, env } = process;
   const start = tuneStartupOptions(
     { execArgv, env },
@@ -44,12 +37,12 @@ function restartSized(): void {
     usableCores(),
     Number.parseInt(process.versions.node, 10),
   );
-  if (execve === undefined || process.platform === "win32" || start.execArgv.length === execArgv.length)
-    return;
+  if (process.platform === "win32" || start.execArgv.length === execArgv.length) return;
   const given = [...execArgv, ...argv, ...Object.entries(env).flat()].join(" ");
   if (process.send !== undefined || TIES.test(given) || hasInheritedFile()) return;
   try {
-    execve(execPath, [execPath, ...start.execArgv, ...argv.slice(1)], start.env);
+    // The call keeps the process id, and closes all file descriptors except the standard streams.
+    process.execve?.(execPath, [execPath, ...start.execArgv, ...argv.slice(1)], start.env);
   } catch {
     // Keep running in this process if it cannot be re-executed, as in a thread or a sandbox that forbids
     // `execve`. The broker also works without the tuned Node.js options.

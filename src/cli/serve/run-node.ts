@@ -93,13 +93,11 @@ function handleSignals(loud: Logger, log: Logger): Signals {
   // Use the audit logger for responses to signals, such as a TLS reload on SIGHUP. It prints at every log
   // level except `silent`, so the operator who sent the signal sees the result.
   const signalLog = log.audit ?? log;
-  let resolveFirst: Signals["onCertificate"] = () => undefined;
-  let certificate = new Promise<ServedCertificate | null>((resolve) => {
-    resolveFirst = resolve;
-  });
+  const first = Promise.withResolvers<ServedCertificate | null>();
+  let certificate = first.promise;
   // A member that replaces its outdated data starts a second time, and opens its TLS files again.
   const onCertificate: Signals["onCertificate"] = (served) => {
-    resolveFirst(served);
+    first.resolve(served);
     certificate = Promise.resolve(served);
   };
   ignoreUserSignals(signalLog);

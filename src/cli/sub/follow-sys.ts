@@ -38,7 +38,7 @@ export async function followSys(
   const { url, headers, mqtt: credentials, isLocal } = credentialsFor(asked);
   const client = mqtt.connect({
     // Pass the URL through options. The library would parse a URL string with `url.parse()`, for which Node
-    // 24 prints a warning.
+    // prints a warning.
     protocol: url.protocol === "https:" ? "wss" : "ws",
     transformWsUrl: () => url.href.replace(/^http/, "ws"),
     protocolVersion: 5,

@@ -104,7 +104,7 @@ export async function serveStream(
   if (isEmpty || lastId === ids.ended)
     return void (await outlet.respond(204, { "cache-control": "no-store" }));
   if (options.signal?.aborted) return outlet.end();
-  // Lift the listener limit, because Node 20 warns of a leak when more than ten streams share a signal.
+  // Lift the listener limit, because some runtimes warn of a leak when more than ten streams share a signal.
   if (options.signal !== undefined) setMaxListeners(0, options.signal);
   options.signal?.addEventListener("abort", outlet.end, { signal: outlet.signal });
   if (options.latest !== undefined) outlet.probeLink?.();

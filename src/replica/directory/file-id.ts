@@ -23,9 +23,8 @@ const BIGINT = { bigint: true } as const;
 
 export async function traitsOf(directory: string): Promise<FileSystemTraits> {
   const isLinux = process.platform === "linux";
-  const system = isLinux ? await statfs(directory, BIGINT).catch(() => null) : null;
-  // A 32-bit system extends the sign of the type number.
-  const type = Number(BigInt.asUintN(32, BigInt(system?.type ?? 0)));
+  const system = isLinux ? await statfs(directory).catch(() => null) : null;
+  const type = system?.type ?? 0;
   const own = await stat(directory, BIGINT);
   const root = await stat("/", BIGINT).catch(() => own);
   // Without the `statx` system call, Node reports every file's change time as its birth time. The two also

@@ -120,6 +120,7 @@ export function diskWithReserve(disk: Disk, reserve: Reserve, onWritten: (bytes:
     truncate: (bytes) => file.truncate(bytes),
     size: () => file.size(),
     close: () => file.close(),
+    [Symbol.asyncDispose]: () => file.close(),
   });
   return { ...disk, open: async (path, mode) => covered(await reserve.cover(() => disk.open(path, mode))) };
 }

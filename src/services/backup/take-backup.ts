@@ -68,15 +68,10 @@ export async function takeBackup(
 
 async function copy(path: string, bytes: number, write: WriteBytes): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(Math.min(bytes, PAYLOAD_BYTES_MAX));
-  const file = await nodeDisk.open(path, "read");
-  try {
-    for (let at = 0; at < bytes; at += buffer.length) {
-      const chunk = buffer.subarray(0, bytes - at);
-      if ((await readFully(file, chunk, at)) < chunk.length)
-        throw storeCorrupt(path, "the file is too short");
-      await write(chunk);
-    }
-  } finally {
-    await file.close();
+  await using file = await nodeDisk.open(path, "read");
+  for (let at = 0; at < bytes; at += buffer.length) {
+    const chunk = buffer.subarray(0, bytes - at);
+    if ((await readFully(file, chunk, at)) < chunk.length) throw storeCorrupt(path, "the file is too short");
+    await write(chunk);
   }
 }

@@ -74,7 +74,7 @@ export function trustedPems(
 
 /**
  * Returns an intermediate CA's certificate as PEM, marked so that OpenSSL trusts it without its root. Node's
- * `allowPartialTrustChain` option serves the same purpose, but needs Node 20.18.
+ * `allowPartialTrustChain` option serves the same purpose, but a TLS server ignores it.
  *
  * The format is that of `openssl x509 -addtrust PURPOSE`: the certificate, followed by the ASN.1 value
  * SEQUENCE { SEQUENCE { purpose } }.

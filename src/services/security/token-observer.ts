@@ -53,10 +53,7 @@ export class TokenObserver {
       if (observation.leadMs > pending.observation.leadMs) pending.observation = observation;
       return pending.settled;
     }
-    let settle = (): void => undefined;
-    const settled = new Promise<void>((resolve) => {
-      settle = resolve;
-    });
+    const { promise: settled, resolve: settle } = Promise.withResolvers<void>();
     const report = { observation, settled };
     this.#reports.set(key, report);
     const cancel = this.#clock.after(WAIT_MS, settle);

@@ -30,14 +30,10 @@ export async function withSalvage<T>(
   const sealed = isSealed ? await unlessDamaged(SealedIndex.verified(disk, pathOf("idx"), pace)) : null;
   try {
     const index = segment.index ?? sealed;
-    const file = await unlessDamaged(disk.open(pathOf("seg"), "read"));
-    try {
-      const salvage = new Salvage(scheduler, file, segment, index);
-      const isTooLong = isSealed && ((await file?.size()) ?? 0) > segment.bytes;
-      return await work(salvage, index !== null && !isTooLong && (await salvage.hasIntactEnds()));
-    } finally {
-      await file?.close();
-    }
+    await using file = await unlessDamaged(disk.open(pathOf("seg"), "read"));
+    const salvage = new Salvage(scheduler, file, segment, index);
+    const isTooLong = isSealed && ((await file?.size()) ?? 0) > segment.bytes;
+    return await work(salvage, index !== null && !isTooLong && (await salvage.hasIntactEnds()));
   } finally {
     await sealed?.close();
   }

@@ -357,7 +357,13 @@ export class RetentionRound implements RetentionOutcome {
 
   async #measureRules(): Promise<void> {
     const statsOf = ({ filter }: RetentionRule): RetentionRuleStats => {
-      return this.rules.getOrInsert(filter, { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false });
+      return this.rules.getOrInsert(filter, {
+        topics: 0,
+        messages: 0,
+        diskBytes: 0,
+        oldestMs: Number.POSITIVE_INFINITY,
+        isCut: false,
+      });
     };
     for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
       if (rule !== undefined) statsOf(rule).diskBytes += Math.round(bytes);

@@ -22,7 +22,6 @@ export function loadLmdb(): void {
       "under Yarn's Plug'n'Play a node runs only in a program, with startBroker: for this command, set nodeLinker: node-modules in .yarnrc.yml",
     );
   try {
-    // Use `require`, because Node 20 reports a failed `import()` a second time as an unhandled rejection.
     Module.createRequire(import.meta.url)("lmdb");
   } catch (error) {
     const [said = ""] = asError(error).message.split("\n");

@@ -79,34 +79,30 @@ export async function checkLmdbFile(path: string): Promise<void> {
   );
   if (!isThere) return;
   await access(path, constants.R_OK | constants.W_OK);
-  const file = await open(path, "r");
-  try {
-    const { size } = await file.stat();
-    // A crash may leave an empty file, which LMDB initialises again.
-    if (size === 0) return;
-    const bytes = Buffer.alloc(PAGE_BYTES_MAX + META_BYTES);
-    await file.read(bytes, 0, bytes.length, 0);
-    refuseOtherSystem(path, bytes);
-    const pageBytes = bytes.readUInt32LE(PAGE_BYTES_AT);
-    const isPageSize = pageBytes >= 256 && pageBytes <= PAGE_BYTES_MAX;
-    const first = bytes;
-    const second = bytes.subarray(pageBytes);
-    if (!isPageSize || !isMeta(first, 0) || !isMeta(second, 1))
-      throw storeCorrupt(path, "its first pages are damaged, or this is no LMDB file");
-    if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes)
-      throw storeCorrupt(path, "its first pages do not agree");
-    const newest = wordAt(first, TRANSACTION_AT) >= wordAt(second, TRANSACTION_AT) ? first : second;
-    const count = Number(wordAt(newest, LAST_PAGE_AT)) + 1;
-    const present = Math.floor(size / pageBytes);
-    const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
-    const pages = new LmdbPages(count, present);
-    const damage = damageOfTrees(file.fd, newest, pageBytes, pages);
-    if (!pages.lacksOnlyFree)
-      throw storeCorrupt(path, damage === null ? cutShort : `${cutShort}, and ${damage}`);
-    if (damage !== null) throw storeCorrupt(path, damage);
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, "r");
+  const { size } = await file.stat();
+  // A crash may leave an empty file, which LMDB initialises again.
+  if (size === 0) return;
+  const bytes = Buffer.alloc(PAGE_BYTES_MAX + META_BYTES);
+  await file.read(bytes, 0, bytes.length, 0);
+  refuseOtherSystem(path, bytes);
+  const pageBytes = bytes.readUInt32LE(PAGE_BYTES_AT);
+  const isPageSize = pageBytes >= 256 && pageBytes <= PAGE_BYTES_MAX;
+  const first = bytes;
+  const second = bytes.subarray(pageBytes);
+  if (!isPageSize || !isMeta(first, 0) || !isMeta(second, 1))
+    throw storeCorrupt(path, "its first pages are damaged, or this is no LMDB file");
+  if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes)
+    throw storeCorrupt(path, "its first pages do not agree");
+  const newest = wordAt(first, TRANSACTION_AT) >= wordAt(second, TRANSACTION_AT) ? first : second;
+  const count = Number(wordAt(newest, LAST_PAGE_AT)) + 1;
+  const present = Math.floor(size / pageBytes);
+  const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
+  const pages = new LmdbPages(count, present);
+  const damage = damageOfTrees(file.fd, newest, pageBytes, pages);
+  if (!pages.lacksOnlyFree)
+    throw storeCorrupt(path, damage === null ? cutShort : `${cutShort}, and ${damage}`);
+  if (damage !== null) throw storeCorrupt(path, damage);
 }
 
 /**

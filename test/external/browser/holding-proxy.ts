@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { deferred } from "../../support/deferred.ts";
 import { until } from "../../support/until.ts";
 
 /** The paths of the pages and modules that `serveClientPage` serves. All other paths belong to the node. */
@@ -23,7 +22,7 @@ export class HoldingProxy {
         this.#activeCount -= 1;
       });
   });
-  readonly #released = deferred();
+  readonly #released = Promise.withResolvers<void>();
   #stage: Stage | undefined;
   #activeCount = 0;
   #heldCount = 0;

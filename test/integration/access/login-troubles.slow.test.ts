@@ -140,10 +140,7 @@ it("a connection storm while the login service hangs does not stall clients that
 });
 
 it("while the login service hangs, the will messages of waiting clients use a bounded amount of memory", async () => {
-  let answer = () => {};
-  const answered = new Promise<void>((resolve) => {
-    answer = resolve;
-  });
+  const { promise: answered, resolve: answer } = Promise.withResolvers<void>();
   const { node, asked } = await withFunction(
     { loginTimeoutMs: 20_000, loginConcurrency: 1_024 },
     (question) => answered.then(() => answerTo(question)),

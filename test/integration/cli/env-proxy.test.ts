@@ -1,4 +1,4 @@
-/** Tests that requests to this machine bypass the HTTP proxy when NODE_USE_ENV_PROXY is set. Older versions of Node ignore it. */
+/** Tests that requests to this machine bypass the HTTP proxy when NODE_USE_ENV_PROXY is set. */
 import { spawn } from "node:child_process";
 import { globalAgent } from "node:http";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,7 +1,4 @@
-/**
- * Runs every command and subcommand of the built program against real nodes. `.ci/full oldest-node` runs this test on
- * the oldest supported version of Node, to check that our code and our libraries work there.
- */
+/** Runs every command and subcommand of the built program against real nodes. */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -36,8 +36,7 @@ const PRELOAD = `
   const { listen } = net.Server.prototype;
   if (lacks("mmap") && process.execArgv.includes("-e")) process.kill(process.pid, "SIGKILL");
   if (lacks("links")) fs.promises.link = () => Promise.reject(failure("EPERM"));
-  fs.promises.statfs = async (path) => ({ ...(await statfs(path)), type: 0x65735546, ...JSON.parse(process.env.STATFS ?? "{}"),
-    ...(lacks("frsize") && { frsize: undefined }) });
+  fs.promises.statfs = async (path) => ({ ...(await statfs(path)), type: 0x65735546, ...JSON.parse(process.env.STATFS ?? "{}") });
   fs.promises.open = async (...args) => {
     const handle = await open(...args);
     if (lacks((await handle.stat()).isDirectory() ? "directory-sync" : "sync"))
@@ -163,12 +162,9 @@ describe("on Linux", () => {
     expect(await said("serve", "sockets", env)).toMatch(/disk_failed.*Windows; run Jangada in WSL/);
   });
 
-  it.each(["nothing", "frsize"])(
-    "doctor reports the correct free space on a macOS bind mount when Node's statfs lacks %s",
-    async (features) => {
-      const frsize = statfsSync(directory).bsize;
-      const STATFS = JSON.stringify({ bsize: 256 * frsize, frsize, bavail: (300 * 2 ** 20) / frsize });
-      expect(await said("doctor", features, { STATFS })).toMatch(/ 300(\.0)? ?MiB free/);
-    },
-  );
+  it("doctor reports the correct free space on a macOS bind mount", async () => {
+    const frsize = statfsSync(directory).bsize;
+    const STATFS = JSON.stringify({ bsize: 256 * frsize, frsize, bavail: (300 * 2 ** 20) / frsize });
+    expect(await said("doctor", "nothing", { STATFS })).toMatch(/ 300(\.0)? ?MiB free/);
+  });
 });

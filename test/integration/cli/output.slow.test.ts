@@ -45,10 +45,7 @@ function piped(args: readonly string[], reader: string): Piped {
 
 describe("a slow reader", () => {
   it("receives all of standard output", async () => {
-    let ended: () => void;
-    const hasEnded = new Promise<void>((resolve) => {
-      ended = resolve;
-    });
+    const { promise: hasEnded, resolve: ended } = Promise.withResolvers<void>();
     const { url } = await node((_request, response) => {
       response.once("close", () => ended());
       publish(response, LINES);

@@ -315,10 +315,7 @@ describe("pub --ndjson", () => {
 
   it("waits for a restarting node, then resends the pending batch with the same key", async () => {
     const stored = { count: 1, firstId: "a", lastId: "a" };
-    let arrived: () => void;
-    const hasArrived = new Promise<void>((resolve) => {
-      arrived = resolve;
-    });
+    const { promise: hasArrived, resolve: arrived } = Promise.withResolvers<void>();
     const first = await standIn((_request, response, number) => {
       if (number === 1) json(response, 201, stored);
       else arrived();

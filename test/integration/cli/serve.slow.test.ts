@@ -236,7 +236,7 @@ describe("the client commands against a real node", () => {
 
 describe("Node's runtime options", () => {
   beforeEach(({ skip }) => {
-    if (process.platform !== "linux" || !("execve" in process)) skip("this needs Linux and Node 22.15");
+    if (process.platform !== "linux") skip("this needs Linux");
   });
   const commandOf = ({ child }: Serving) => readFile(`/proc/${child.pid}/cmdline`, "utf8");
 

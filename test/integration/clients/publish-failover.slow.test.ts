@@ -4,7 +4,6 @@ import { Jangada, type PublishOptions } from "../../../clients/js/src/index.ts";
 import { Cluster } from "../../../load/lib/cluster.ts";
 import { LoopbackTestbed } from "../../../load/lib/testbed.ts";
 import { autoClose, testDirectory } from "../../support/cleanup.ts";
-import { deferred } from "../../support/deferred.ts";
 import { numbers } from "./controlled-network.ts";
 
 const MESSAGES = 2_500;
@@ -22,7 +21,7 @@ it("publishes that are not awaited are stored once and in call order when the le
   const streams = [leader, follower].flatMap((first) =>
     Object.entries(KINDS).map(([kind, optionsOf]) => ({ first, optionsOf, topic: `${first.id}/${kind}` })),
   );
-  const ready = streams.map(() => deferred());
+  const ready = streams.map(() => Promise.withResolvers<void>());
   const allReady = Promise.all(ready.map(({ promise }) => promise));
   const killed = allReady.then(() => leader.kill());
 

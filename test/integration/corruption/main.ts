@@ -53,7 +53,12 @@ async function runKind(
     if (round === 1) await course.trial.waitForAcknowledged(FILLED, FILLED_TIMEOUT_MS);
     if (kind === "list of trims") await trimOnAll(course);
     const { outcome, told } = await corruptionRound(course, round, kind, damage);
-    const count = counts.getOrInsert(damage, { "no such file": 0, "went on": 0, stopped: 0, "refused reads": 0 });
+    const count = counts.getOrInsert(damage, {
+      "no such file": 0,
+      "went on": 0,
+      stopped: 0,
+      "refused reads": 0,
+    });
     count[outcome] += 1;
     return told;
   };

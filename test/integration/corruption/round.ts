@@ -28,7 +28,7 @@ function codesOf(node: ClusterNode, from: number): readonly string[] {
 
 /** Reads all of a node's messages and reports wrong payloads. Resolves with the error of a refused read, or null. */
 async function readAll({ trial }: Course, node: ClusterNode): Promise<string | null> {
-  const connection = new HttpConnection(node.http);
+  using connection = new HttpConnection(node.http);
   try {
     for (const topic of LOAD_TOPICS) {
       await readHistory(connection, topic, ({ offset, payload = "" }) => {
@@ -43,8 +43,6 @@ async function readAll({ trial }: Course, node: ClusterNode): Promise<string | n
     return null;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
-  } finally {
-    connection.close();
   }
 }
 

@@ -2,7 +2,6 @@
 import { readdirSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { testDirectory } from "../../support/cleanup.ts";
-import { deferred } from "../../support/deferred.ts";
 import { node as httpServer, json, outcomeOf, start } from "../cli/support.ts";
 import { started } from "../edges/stage.ts";
 import { minutes } from "../imported-readings/support.ts";
@@ -17,7 +16,7 @@ it.each(["SIGINT", "SIGTERM", "SIGKILL"] as const)(
   "a CSV import shows its progress, and a rerun after %s adds only the rest",
   async (signal) => {
     const node = await started();
-    const secondStored = deferred();
+    const secondStored = Promise.withResolvers<void>();
     // This proxy withholds the second response, so the node has stored more than the command knows.
     const proxy = await httpServer(async ({ url, method, body }, response, number) => {
       const result = await (await fetch(node.url + url, { method, body: `${body}` })).json();

@@ -4,7 +4,7 @@
  * error code. It is then restarted on a healthy disk, and must have every acknowledged message exactly once.
  */
 
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
@@ -158,10 +158,7 @@ class ScriptedRun {
 
 /** Does one run in a temporary directory. `at` is the number of the call that fails, from 1, or 0 for none. */
 export async function scriptedRun(at: number, failure: Failure): Promise<RunOutcome> {
-  const dataDir = await mkdtemp(join(tmpdir(), "jangada-disk-calls-"));
-  try {
-    return await new ScriptedRun(dataDir).run(at, failure);
-  } finally {
-    await rm(dataDir, { recursive: true, force: true });
-  }
+  await using temporary = await mkdtempDisposable(join(tmpdir(), "jangada-disk-calls-"));
+  const dataDir = temporary.path;
+  return await new ScriptedRun(dataDir).run(at, failure);
 }

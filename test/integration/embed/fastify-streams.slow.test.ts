@@ -422,8 +422,7 @@ describe("a streaming route in Fastify", () => {
   );
 
   it("opens no stream after Fastify has already responded with a timeout", async () => {
-    let choose = (_: string): void => undefined;
-    const chosen = new Promise<string>((resolve) => (choose = resolve));
+    const { promise: chosen, resolve: choose } = Promise.withResolvers<string>();
     let handling: Promise<void> | undefined;
     const handler = streamTopics(() => chosen);
     const { url } = await served((app) =>

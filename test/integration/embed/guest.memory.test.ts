@@ -26,20 +26,11 @@ it("starting and closing many brokers leaks no descriptor, thread, folder or mem
       for await (const _ of messages) await broker.close();
       if (n === ${WARM_UP} || n === ${WARM_UP + MEASURED}) await measured();
     }
-    const { createServer } = await import("node:http");
-    for (let n = 0; n < ${MEASURED}; n++) {
-      const server = createServer((_, response) => response.end());
-      await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
-      await Promise.all([1, 2].map(async () => (await fetch("http://127.0.0.1:" + server.address().port)).text()));
-      server.close().closeAllConnections();
-    }
-    await measured();
   `);
   expect(outcome).toEqual(CLEAN);
-  const [early, late, control] = said;
+  const [early, late] = said;
   expect(late).toMatchObject({ files: early.files, threads: early.threads, maps: [] });
-  // Subtract the heap growth measured with plain HTTP servers, because Node 20's `fetch` keeps 25 KiB for each address it contacts.
-  expect(late.heap - early.heap - (control.heap - late.heap)).toBeLessThan(1);
+  expect(late.heap - early.heap).toBeLessThan(1);
   // A single leaked broker would add more than these 40 MiB of resident memory.
   expect(late.rss - early.rss).toBeLessThan(40);
 });

@@ -19,10 +19,7 @@ function message(position: number, topic: string, more = {}): string {
 async function stalledClient(texts: readonly string[], failure?: Error) {
   const sent: string[] = [];
   let reads = 0;
-  let drain = (): void => undefined;
-  const drained = new Promise<void>((resolve) => {
-    drain = resolve;
-  });
+  const { promise: drained, resolve: drain } = Promise.withResolvers<void>();
   async function* source(): AsyncIterable<string> {
     for (const text of texts) {
       reads += 1;

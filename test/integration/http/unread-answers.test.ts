@@ -38,10 +38,7 @@ describe("the memory limit for unsent responses", () => {
 
   /** Requests `mib` MiB for a response. When the memory is granted, `mib` is appended to `made`. Call `done` to finish the response. */
   function ask(mib: number, made: number[], answer = response()) {
-    let done: () => void = () => undefined;
-    const gate = new Promise<void>((resolve) => {
-      done = resolve;
-    });
+    const { promise: gate, resolve: done } = Promise.withResolvers<void>();
     const outcome = budget.make(answer, mib * MIB, async () => {
       made.push(mib);
       await gate;

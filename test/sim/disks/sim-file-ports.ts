@@ -102,6 +102,7 @@ export class MountedDisk implements Disk {
       truncate: (bytes) => this.#quick("truncate", () => file.truncate(bytes)),
       size: async () => file.size,
       close: async () => undefined,
+      [Symbol.asyncDispose]: async () => undefined,
     };
   }
 

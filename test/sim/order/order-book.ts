@@ -54,7 +54,12 @@ export class OrderBook {
   /** Records that a publisher sends a message. If `isPromised` is true, the message must not be stored after the publisher's later ones. */
   sends(publisher: string, id: string, isPromised: boolean): void {
     this.#sendings += 1;
-    const sent = this.#sent.getOrInsert(id, { id, publisher, first: isPromised ? this.#sendings : 0, last: 0 });
+    const sent = this.#sent.getOrInsert(id, {
+      id,
+      publisher,
+      first: isPromised ? this.#sendings : 0,
+      last: 0,
+    });
     sent.last = Math.max(sent.last, isPromised ? this.#sendings : Number.POSITIVE_INFINITY);
   }
 

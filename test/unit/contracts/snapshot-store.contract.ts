@@ -197,10 +197,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
 
     it("rejects a second snapshot while one is being created", async () => {
       const { store } = await start();
-      let finish = (): void => undefined;
-      const held = new Promise<void>((resolve) => {
-        finish = resolve;
-      });
+      const { promise: held, resolve: finish } = Promise.withResolvers<void>();
       const first = store.create(marker(2, 1), () => held);
       await expect(store.create(marker(3, 1), async () => undefined)).rejects.toMatchObject({
         code: "invariant",

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { LATENCY_BUCKETS, Latencies } from "../../../src/base/runtime/latencies.ts";
 
 test.each([[[]], [[0, 0.0002, 0.00021, 0.3, 10, 11]]])(
-  "our histogram gives the same output as prom-client's for the values %j",
+  "our histogram gives the same output as the library's for the values %j",
   async (seconds) => {
     const registry = new Registry();
     const theirs = new Histogram({

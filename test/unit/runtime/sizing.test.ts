@@ -14,20 +14,14 @@ it.each([
   [
     256,
     2,
-    24,
+    26,
     "--max-old-space-size=146 --max-semi-space-size=2 --no-allocation-site-pretenuring --expose-gc --no-concurrent-array-buffer-sweeping --v8-pool-size=1",
   ],
   [
     1_024,
     3,
-    24,
+    26,
     "--max-semi-space-size=8 --heap-growing-percent=80 --external-memory-accounted-in-global-limit --no-allocation-site-pretenuring --v8-pool-size=2",
-  ],
-  [
-    1_024,
-    3,
-    22,
-    "--max-semi-space-size=8 --heap-growing-percent=80 --no-allocation-site-pretenuring --v8-pool-size=2",
   ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
 ])("with %i MiB and %i cores on Node %i, the expected V8 flags are chosen", (mib, cores, major, flags) => {
@@ -40,7 +34,7 @@ it.each([
 it("an operator's own V8 and malloc options are kept, however they are spelt", () => {
   const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
   const own = ["--v8-pool-size=3", "--allocation-site-pretenuring"];
-  const start = tuneStartupOptions({ execArgv: own, env }, container(256), 2, 24);
+  const start = tuneStartupOptions({ execArgv: own, env }, container(256), 2, 26);
   expect(start).toMatchObject({
     execArgv: ["--max-semi-space-size=2", "--expose-gc", "--no-concurrent-array-buffer-sweeping", ...own],
     env,

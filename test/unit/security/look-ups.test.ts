@@ -11,8 +11,7 @@ import { RSA, startProvider } from "./provider.ts";
 
 it("DNS lookups for a login service or token issuer go ahead of the queued lookups for webhooks", async () => {
   const begun: string[] = [];
-  let release = (): void => undefined;
-  const released = new Promise<void>((resolve) => (release = resolve));
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
   const find = async (name: string) => {
     begun.push(name);
     await released;

@@ -248,9 +248,7 @@ class Http2Connection {
     response.closed(!this.#socket.destroyed);
     if (!socket.destroyed) this.#spareSockets.push(socket);
     else if (!isBrokenByNode && !response.writableFinished) this.#charge();
-    // Defer the close, because Node 20.15 loses a response if the session closes in the event loop turn that
-    // writes it.
-    if (!response.shouldKeepAlive) systemClock.soon(() => this.close());
+    if (!response.shouldKeepAlive) this.close();
   }
 }
 

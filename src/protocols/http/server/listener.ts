@@ -19,7 +19,7 @@ import { Cors } from "../request/origins.ts";
 import { Connections, type HttpConnectionOptions, REFUSED_AT_ONCE_MAX } from "./connections.ts";
 import { Http2Connections } from "./http2.ts";
 import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.ts";
-import { refuseUpgrade, ServerRequest } from "./websocket.ts";
+import { refuseUpgrade, shouldUpgrade } from "./websocket.ts";
 
 export interface HttpListenerOptions extends HttpConnectionOptions, TransportOptions, ArrivalSettings {
   /** The TCP port to listen on, or 0 for any free port. */
@@ -77,7 +77,7 @@ export class HttpListener {
     const logger = options.logger ?? silentLogger;
     this.#service = whileStarting({ ...options, cors });
     this.server = createServer({
-      IncomingMessage: ServerRequest,
+      shouldUpgradeCallback: shouldUpgrade,
       headersTimeout,
       connectionsCheckingInterval: Math.max(50, Math.min(1_000, headersTimeout / 4)),
       maxHeaderSize: limits.headerBytesMax,

@@ -3,7 +3,7 @@
  * path is accepted, not only `/mqtt`, because clients and proxies use different ones. `Origin` is checked as
  * for a write request, because browsers send no CORS preflight for WebSockets.
  */
-import { IncomingMessage } from "node:http";
+import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import WebSocket, { WebSocketServer } from "ws";
 import * as z from "zod";
@@ -56,24 +56,12 @@ function isWebSocketUpgrade({ method, url = "", headers, httpVersionMinor }: Inc
   return headers["sec-websocket-key"] !== undefined || pathOf(url) === PATH;
 }
 
-const asking = new WeakSet<IncomingMessage>();
-
 /**
- * A request class that makes Node ignore an `Upgrade` header unless it is for a WebSocket or an edge node's
- * connection (RFC 9110, 7.8).
- *
- * Some clients send `Upgrade: h2c` with every request, to offer HTTP/2. Node would otherwise emit `upgrade`
- * for those requests instead of serving them.
+ * Returns whether to honour a request's `Upgrade` header, which is only for a WebSocket or an edge node's connection
+ * (RFC 9110, 7.8). Some clients send `Upgrade: h2c` with every request, and those requests must be served as usual.
  */
-export class ServerRequest extends IncomingMessage {
-  get upgrade(): boolean {
-    return asking.has(this) && (this.method === "CONNECT" || isWebSocketUpgrade(this) || isFromEdge(this));
-  }
-
-  /** Records that the request asks for an upgrade. Node's HTTP parser calls this setter. */
-  set upgrade(isAsking: boolean | null) {
-    if (isAsking === true) asking.add(this);
-  }
+export function shouldUpgrade(request: IncomingMessage): boolean {
+  return isWebSocketUpgrade(request) || isFromEdge(request);
 }
 
 /**

@@ -77,7 +77,10 @@ export class LatestSource {
       this.#byInterval.delete(latestMs);
     }
     for (const [latestMs, ranges] of wanted) {
-      const sink = this.#byInterval.getOrInsertComputed(latestMs, () => new IntervalSink(this.#options, latestMs));
+      const sink = this.#byInterval.getOrInsertComputed(
+        latestMs,
+        () => new IntervalSink(this.#options, latestMs),
+      );
       sink.set(ranges);
     }
   }

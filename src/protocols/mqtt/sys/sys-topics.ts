@@ -160,7 +160,10 @@ export class LoadAverages {
     if (elapsedMs <= 0) return;
     this.#atMs = nowMs;
     for (const [name, total] of Object.entries(totals)) {
-      const averaged = this.#averaged.getOrInsertComputed(name, () => ({ total: 0, perMinute: SPANS.map(() => 0) }));
+      const averaged = this.#averaged.getOrInsertComputed(name, () => ({
+        total: 0,
+        perMinute: SPANS.map(() => 0),
+      }));
       const present = ((total - averaged.total) * MINUTE_MS) / elapsedMs;
       averaged.total = total;
       for (const [index, [, spanMs]] of SPANS.entries()) {

@@ -263,7 +263,9 @@ function rowsOf(source: Source, findings: readonly Finding[]): MessageRow[] {
   const groups = new Map<string, [Finding, ...Finding[]]>();
   for (const finding of findings) {
     const key = JSON.stringify([finding.topic, finding.verdict.state, finding.verdict.reason]);
-    groups.getOrInsert(key, []).push(finding);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [finding]);
+    else group.push(finding);
   }
   return [...groups.values()].slice(0, ROWS_MAX).map((group) => {
     const [{ position, topic, atMs, verdict }] = group;

@@ -120,21 +120,17 @@ async function* readListed<Packed>(
       decode(topic, after, through, (message) => take(message, through));
   };
   for (const { path, isCompressed, blocks } of files) {
-    const file = await disk.open(path, "read");
-    try {
-      for (let from = 0; from < blocks.length; from += BLOCKS_PER_READ) {
-        const some = blocks.slice(from, from + BLOCKS_PER_READ);
-        const source = {
-          path,
-          index: { isCompressed },
-          reads: await readAhead(file, some),
-          pieces: undefined,
-        };
-        for (let at = 0; at < some.length; at += BLOCKS_PER_STEP)
-          yield await readBlocksAs(source, some.slice(at, at + BLOCKS_PER_STEP), visit, messageOf);
-      }
-    } finally {
-      await file.close();
+    await using file = await disk.open(path, "read");
+    for (let from = 0; from < blocks.length; from += BLOCKS_PER_READ) {
+      const some = blocks.slice(from, from + BLOCKS_PER_READ);
+      const source = {
+        path,
+        index: { isCompressed },
+        reads: await readAhead(file, some),
+        pieces: undefined,
+      };
+      for (let at = 0; at < some.length; at += BLOCKS_PER_STEP)
+        yield await readBlocksAs(source, some.slice(at, at + BLOCKS_PER_STEP), visit, messageOf);
     }
   }
 }

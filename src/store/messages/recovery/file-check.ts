@@ -32,12 +32,8 @@ export async function checkStoreFile(
   if (parsed.kind === "trims") decodeTrims(await readWhole(disk, path), path);
   else if (parsed.kind === "idx") await checkIndex(disk, path);
   else {
-    const file = await disk.open(path, "read");
-    try {
-      await checkSegment(file, path, parsed.number, from, bytes);
-    } finally {
-      await file.close();
-    }
+    await using file = await disk.open(path, "read");
+    await checkSegment(file, path, parsed.number, from, bytes);
   }
 }
 

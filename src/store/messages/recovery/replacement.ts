@@ -128,12 +128,8 @@ async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<b
 
 async function segmentEndsAt(disk: Disk, directory: string, mark: StoreMark): Promise<boolean> {
   const path = `${directory}/${storeFileName(mark.segment, "seg")}`;
-  const file = await disk.open(path, "read");
-  try {
-    if ((await file.size()) !== mark.bytes) return false;
-    const basePosition = await readBasePosition(file, path, mark.segment);
-    return (await scanSegment(file, path, mark.bytes, basePosition, new GrowingIndex())) === mark.position;
-  } finally {
-    await file.close();
-  }
+  await using file = await disk.open(path, "read");
+  if ((await file.size()) !== mark.bytes) return false;
+  const basePosition = await readBasePosition(file, path, mark.segment);
+  return (await scanSegment(file, path, mark.bytes, basePosition, new GrowingIndex())) === mark.position;
 }
