@@ -23,9 +23,10 @@ describe.for([
   { other: "mosquitto", start: mosquitto, protocol: "3.1.1", spoken: "3.1.1" },
   { other: "Jangada", start: () => startJangada(), protocol: "auto", spoken: "5.0" },
   { other: "Jangada", start: () => startJangada(), protocol: "3.1.1", spoken: "3.1.1" },
-  { other: "aedes", start: () => startAedes(), protocol: "auto", spoken: "3.1.1" },
+  { other: "aedes", start: () => startAedes(), protocol: "auto", spoken: "5.0" },
+  { other: "an old aedes", start: () => startAedes({ isOld: true }), protocol: "auto", spoken: "3.1.1" },
 ])("with $other, protocol $protocol,", ({ other, start, protocol, spoken }) => {
-  const protocolVersion = other === "aedes" ? 4 : 5;
+  const protocolVersion = other === "an old aedes" ? 4 : 5;
 
   it("topics bridged in both directions deliver each message once", async (context) => {
     const to = await start(context);

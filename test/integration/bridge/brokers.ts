@@ -19,9 +19,21 @@ export async function serve(server: Server): Promise<string> {
   return `127.0.0.1:${(await listening(server)).port}`;
 }
 
-/** Starts aedes, which supports only MQTT 3.1.1. */
-export async function startAedes(options: AedesOptions = {}): Promise<string> {
-  const broker = await Aedes.createBroker(options);
+/** The CONNACK with which a broker for MQTT 3.1.1 refuses a newer version (MQTT-3.1.2-2). */
+const UNACCEPTABLE_VERSION = generate({ cmd: "connack", sessionPresent: false, returnCode: 1 });
+
+/** Starts aedes. With `isOld`, it refuses MQTT 5, as its version 1 and many other brokers do. */
+export async function startAedes({
+  isOld = false,
+  ...options
+}: AedesOptions & { isOld?: boolean } = {}): Promise<string> {
+  const broker = await Aedes.createBroker({
+    preConnect(client, { protocolVersion }, done) {
+      if (isOld && protocolVersion === 5) client.conn.end(UNACCEPTABLE_VERSION).resume();
+      else done(null, true);
+    },
+    ...options,
+  });
   onTestFinished(() => new Promise<void>((resolve) => broker.close(() => resolve())));
   return `mqtt://${await serve(createServer({ noDelay: true }, (socket) => void broker.handle(socket)))}`;
 }

@@ -122,6 +122,7 @@ describe("with mosquitto:", () => {
 
 it("a bridge to aedes (MQTT 3.1.1 only) connects with the right password, and otherwise its error names the flag to fix", async () => {
   const to = await startAedes({
+    isOld: true,
     authenticate: (_client, _user, password, done) => done(null, String(password) === "sesame"),
   });
   await works({ to, username: "ann", password: "sesame" });
