@@ -269,7 +269,8 @@ export const REQUEST_ERRORS = {
   not_found: {
     status: 404,
     text: "there is nothing at this path; GET /openapi.json lists the routes",
-    manual: "Write the slashes of a topic as `%2F`, or put it in the query: `/topic/messages?topic=room/1`.",
+    manual:
+      "Unless the path ends with `/messages`, `/stream` or `/retained`, write a topic's slashes as `%2F`, or put the topic in the query: `/topic/series?topic=room/1`.",
   },
   method_not_allowed: {
     status: 405,

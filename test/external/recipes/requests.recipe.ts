@@ -16,6 +16,7 @@ import { postMessage } from "../../support/http-calls.ts";
 import { certify } from "./certificate.ts";
 import { Front } from "./front.ts";
 import { NGINX_FOR_MQTT, PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.ts";
+import { readInNode } from "./readers.ts";
 import { forTheWorld } from "./recipe-text.ts";
 import { Stage } from "./stage.ts";
 
@@ -88,6 +89,24 @@ it.for(PROXY_NAMES)("%s passes topic names unchanged, also under a path prefix",
     for (const path of ["", "/jangada"])
       expect(await publishPatiently(`${site}${path}`, topic, "hello")).toMatchObject({ topic });
 });
+
+it.for(PROXY_NAMES)(
+  "%s passes publishes and streams whose topic has unencoded slashes",
+  async (name, context) => {
+    const site = `http://${stage.front(name, "one", context).address}`;
+    await publishPatiently(site, "ready", "hello");
+    for (const [at, path] of ["", "/jangada"].entries()) {
+      // The levels are words that the recipes' rules look for.
+      const topic = `${name}/${at}/jangada/mqtt/pull/stream`;
+      const url = `${site}${path}/topics/${topic}`;
+      const reader = readInNode(`${url}/stream?from=earliest`);
+      context.onTestFinished(() => reader.close());
+      const answer = await fetch(`${url}/messages`, { method: "POST", body: "hello" });
+      expect(await answer.json()).toMatchObject({ topic });
+      await expect.poll(() => reader.state()).toMatchObject({ texts: ["hello"] });
+    }
+  },
+);
 
 it.for(PROXY_NAMES)("%s accepts a batch of the maximum size", async (name, context) => {
   const site = `http://${stage.front(name, "one", context).address}`;

@@ -130,6 +130,7 @@ export const target: Target = {
     [
       "/topics/a%2Fb/messages?qos=2&retain=true&expires=60&ack=none\nidempotency-key: k",
       "http://host/topics/pra%C3%A7a/stream?from=earliest&topic=%23&lastEventId=17-0-test#x\nlast-event-id: 1000-0-test\naccept: text/event-stream;q=0.1, */*",
+      "/topics/a/%2e./b%2Fc/retained?subtopic=a",
       "/topics?limit=10&cursor=YS9i&prefix=a+b&retained=false\naccept: application/x-ndjson",
       '/topics/a/messages\njangada-user-property: a=b, c%3D=%20d, =\njangada-response-topic: r%2Fs\njangada-correlation-data: AAEC/+==\n\n{"a":1}\r\n\n  \n{"b":2}',
     ].map((text) => Buffer.from(text, "latin1")),

@@ -253,6 +253,9 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /access/usage": ["manage", 200],
 };
 
+/** Matches the routes that also take their topic with unencoded slashes. They are tried in both spellings. */
+export const TAKES_SLASHES = /\{topic\}\/(messages|stream|retained)$/;
+
 /** Gives each MQTT packet type the permissions that apply to it, and a sample MQTT 5.0 packet in hex. */
 export const PACKETS: Readonly<
   Record<string, readonly [rule: readonly Act[] | "only servers send it", hex: string]>

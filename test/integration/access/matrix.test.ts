@@ -10,7 +10,7 @@ import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.ts";
 import { sample } from "../../support/effort.ts";
 import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.ts";
 import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.ts";
-import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES } from "./matrix-table.ts";
+import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES, TAKES_SLASHES } from "./matrix-table.ts";
 
 const CLIENTS = [...BEFORE.keys()];
 const NODES = [1, 2];
@@ -125,13 +125,16 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
             .replace("{id}", "9")
             .replace("{name}", route.startsWith("DELETE") ? "unknown" : name);
           const sent = body && JSON.parse(JSON.stringify(body).replaceAll("TOPIC", `${kept}/a`));
-          const answer = await ask(node, proof, request, sent);
-          await (/\/streams?$/.test(route) ? answer.body?.cancel() : answer.arrayBuffer());
           const isPermitted =
             act === "public"
               ? route !== "GET /login" || !BAD_LOGINS.includes(name)
               : permits(table.get(name)!, act);
-          expect.soft(answer.status, `${name}: ${route}`).toBe(isPermitted ? status : refusal);
+          const withSlashes = TAKES_SLASHES.test(route) ? [request.replaceAll("%2F", "/")] : [];
+          for (const spelling of [request, ...withSlashes]) {
+            const answer = await ask(node, proof, spelling, sent);
+            await (/\/streams?$/.test(route) ? answer.body?.cancel() : answer.arrayBuffer());
+            expect.soft(answer.status, `${name}: ${spelling}`).toBe(isPermitted ? status : refusal);
+          }
         }
       }),
     );

@@ -69,7 +69,9 @@ describe("injected text in a request", () => {
     ["/topics/evil/messages?after=1%0Aevent:%20evil", "invalid_cursor"],
     ["/topics?cursor=YQ0KWC1FdmlsOiAx", "invalid_request"],
     ["/nowhere%0D%0AX-Evil:%201", "not_found"],
-    ["/topics/a/b%0D%0AX-Evil:%201/messages", "not_found"],
+    ["/topics/a/b%0D%0AX-Evil:%201/messages", "invalid_topic"],
+    ["/topics/a//b%0D%0AX-Evil:%201/messages", "invalid_request"],
+    ["/topics/a/b%0D%0AX-Evil:%201/series", "not_found"],
   ])("GET %s fails with %s and injects no header", async (path, code) => {
     const { headers, body } = await answerTo(`GET ${path} HTTP/1.1`);
     expect(headers["x-evil"]).toBeUndefined();

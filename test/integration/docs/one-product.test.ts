@@ -71,8 +71,8 @@ describe("old releases and cluster versions", () => {
 });
 
 it.each(["README.md", ...pagesUnder("docs/start")])(
-  "%s names a topic only as /topic/RESOURCE?topic=",
+  "%s names a topic only as /topics/NAME/RESOURCE",
   (page) => {
-    expect(readText(page).match(/\/topics\/\S+|(?<!\/topic)\/\w+\?topic=/g)).toBeNull();
+    expect(readText(page).match(/[?&]topic=|%2F/gi)).toBeNull();
   },
 );

@@ -4,8 +4,10 @@ import { Server } from "node:http";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { gzipSync } from "node:zlib";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { autoClose } from "../../support/cleanup.ts";
+import { sample } from "../../support/effort.ts";
 import { eventually } from "../../support/eventually.ts";
 import { parsedResponse } from "../../support/raw-http.ts";
 import { root } from "../tls/certificates.ts";
@@ -35,6 +37,7 @@ const TAKEN = [
   ...[PATH, `/${PATH}`, "/topics/a%2F%C3%A4/messages", "/topic/messages?topic=a/%22b"].map((path) =>
     post(path),
   ),
+  ...["/topics/a/b/messages", "/topics/a/b/messages?ttl=5"].map((path) => post(path)),
   ...["retain=true", "retained=true", "qos=0", "qos=2&expires=60", "ack=none", "", "_=1"].map(withQuery),
   ...["ttl=5", "ack=none&expire=5", "a%0D%0Ab=1", "retained=2", "retain=True"].map(withQuery),
   ...["", "\0\xff", "x".repeat(100), "\r\n\r\n"].map((body) => post(PATH, {}, body)),
@@ -55,7 +58,7 @@ const TAKEN = [
 ];
 
 const OTHERS = [
-  ...["/topics/a%23/messages", "/topics/%zz/messages", "/topics/a/b/messages", "/topics//messages"].map(
+  ...["/topics/a%23/messages", "/topics/%zz/messages", "/topics/a//b/messages", "/topics//messages"].map(
     (path) => post(path),
   ),
   ...["/topics/b/messages?ttl=5", "/topic/messages", `${PATH}/`, "/healthz", "/nowhere"].map((path) =>
@@ -63,6 +66,7 @@ const OTHERS = [
   ),
   ...["qos=3", "retain=2", "expires=0", "ack=all", "qos=1&qos=1", "a=%", "qos=1#b"].map(withQuery),
   post(`http://localhost${PATH}`),
+  post("/topics/b/c/messages"),
   post("/topics/a/records", NDJSON, '{"payload":"1"}'),
   post(PATH, {}, "x".repeat(101)),
   post(PATH, { "Content-Encoding": "gzip" }, gzipSync("x").toString("latin1")),
@@ -179,6 +183,43 @@ it("a socket with unexpected event listeners turns off the fast path for publish
   const patched = await autoClose(start());
   const { isParsed, answer } = await answerOf(patched, false, post(PATH));
   expect([isParsed, JSON.parse(answer.body).offset]).toEqual([true, 1]);
+});
+
+it("unencoded slashes, encoded slashes and ?topic= name the same topic on both paths", async () => {
+  const awkward = fc.constantFrom(
+    "messages",
+    "stream",
+    "retained",
+    "...",
+    "%2F",
+    "%2e",
+    "?topic=a",
+    "$&",
+    "é ü",
+  );
+  const level = fc.oneof(awkward, fc.string({ minLength: 1 })).filter((it) => !/^\.\.?$|[/+#]/.test(it));
+  await fc.assert(
+    fc.asyncProperty(fc.array(level, { minLength: 1, maxLength: 4 }), async (levels) => {
+      const topic = `a/${levels.join("/")}`;
+      const encoded = encodeURIComponent(topic);
+      for (const path of [
+        `/topics/${encoded.replaceAll("%2F", "/")}/messages`,
+        `/topics/${encoded}/messages`,
+        `/topic/messages?topic=${encoded}`,
+      ]) {
+        const results = await Promise.all([short, long].map((node) => answerOf(node, false, post(path))));
+        const named = results.map(({ isParsed, answer }) => [
+          isParsed,
+          JSON.parse(Buffer.from(answer.body, "latin1").toString()).topic,
+        ]);
+        expect(named, path).toEqual([
+          [false, topic],
+          [true, topic],
+        ]);
+      }
+    }),
+    { numRuns: sample(15, 300) },
+  );
 });
 
 describe.each([false, true])("with TLS: %s", (isTls) => {

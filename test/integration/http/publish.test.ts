@@ -225,12 +225,12 @@ describe("rejected publishes", () => {
   });
 
   it.each([
-    ["/topics/room/1/messages", "/topics/room%2F1/messages"],
-    ["/topics/room/1/messages?qos=2", "/topics/room%2F1/messages"],
-    ["/topics/a%20b/c/d/stream", "/topics/a%20b%2Fc%2Fd/stream"],
+    ["/topics/room/1/records", "/topics/room%2F1/records"],
+    ["/topics/room/1/records?qos=2", "/topics/room%2F1/records"],
+    ["/topics/a%20b/c/d/requests", "/topics/a%20b%2Fc%2Fd/requests"],
     ["/topics/room/1", "/topics/room%2F1"],
-    [`/topics/${"x/".repeat(1_000)}messages`, "/topics/room%2F1/messages"],
-  ])("an unencoded slash in the topic gets a 404 that shows the encoded form: %s", async (path, example) => {
+    [`/topics/${"x/".repeat(1_000)}records`, "/topics/room%2F1/messages"],
+  ])("an unencoded slash on another route gets a 404 that shows %%2F: %s", async (path, example) => {
     const response = await fetch(`${host.url}${path}`, { method: "POST", body: "x" });
     expect((await jsonOf(response.clone())).detail).toContain(`: ${example};`);
     await expectProblem(response, 404, "not_found");

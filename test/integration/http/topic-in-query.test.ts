@@ -74,8 +74,8 @@ describe("a path that a proxy has changed", () => {
   });
 
   it.each<[string, string, string]>([
-    ["POST", "/topics/room/1/messages", "/topic/messages?topic=room/1"],
-    ["POST", "/topics//a/messages", "/topic/messages?topic=/a"],
+    ["POST", "/topics/room/1/records", "/topic/records?topic=room/1"],
+    ["POST", "/topics//a/records", "/topic/records?topic=/a"],
     ["GET", "/topics/room/1", "/topic?topic=room/1"],
     ["DELETE", "/topics/a/", "/topic?topic=a/"],
   ])("gets a 404 without ?topic=: for %s %s the error suggests %s", async (method, path, spelling) => {

@@ -65,7 +65,8 @@ it.each([
 });
 
 it.each([
-  ["topic whose slash is not escaped", "POST /topics/a/b/messages HTTP/1.1", 404, "not_found"],
+  ["topic whose slash is not escaped", "POST /topics/a/b/records HTTP/1.1", 404, "not_found"],
+  ["topic with an empty level", "POST /topics/a//b/messages HTTP/1.1", 400, "invalid_request"],
   ["route that takes small bodies", "POST /topics HTTP/1.1", 413, "payload_too_large"],
   ["path that does not allow POST", "POST /topics/a HTTP/1.1", 405, "method_not_allowed"],
 ])(

@@ -58,6 +58,8 @@ test.each<[string, Record<string, string>?, string?]>([
   ["GET /docs"],
   ["GET /chat"],
   ["HEAD /topics/a/stream"],
+  ["HEAD /topics/a/b/stream"],
+  ["GET /topics/a/b/retained"],
   ["GET /nothing"],
   ["HEAD /nothing"],
   ["GET /topics/%zz"],

@@ -115,6 +115,14 @@ describe("a node with two workers", () => {
     expect(readFileSync(join(node.dataDir, "admin.json"), "utf8")).toContain(`:${node.http.port}`);
   });
 
+  it("takes a topic's slashes unencoded", async () => {
+    const topic = `${node.url}/topics/house/kitchen`;
+    await fetch(`${topic}/messages?retain=true`, { method: "POST", body: "21.5" });
+    const record = { topic: "house/kitchen", payload: "21.5" };
+    expect(await (await fetch(`${topic}/retained`)).json()).toMatchObject(record);
+    expect(await (await fetch(`${topic}/messages`)).json()).toMatchObject({ messages: [record] });
+  });
+
   it("spreads clients evenly, and carries messages between all its ports", async () => {
     const clients = await Promise.all([..."abcdefghijkl"].map((id) => clientOf(node, id)));
     for (const number of [1, 2]) expect(clients.some(({ worker }) => worker === number)).toBe(true);

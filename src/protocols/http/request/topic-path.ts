@@ -1,7 +1,10 @@
 /**
- * Extracts the topic from a URL. It is either one percent-encoded path segment (`/topics/room%2F1/messages`),
- * in which `..` has no special meaning, or a query parameter (`/topic/messages?topic=room/1`), because many
- * proxies rewrite paths. Requests are converted to the first form before routing.
+ * Extracts the topic from a URL, which can name it in three ways. Requests are converted to the first before
+ * routing, so permissions, limits and logs treat all three alike.
+ *
+ * - One percent-encoded path segment, in which `..` has no special meaning: `/topics/room%2F1/messages`.
+ * - Several segments, before `/messages`, `/stream` or `/retained`: `/topics/room/1/messages`.
+ * - A query parameter, for names that a client or proxy would alter in a path: `/topic/messages?topic=room/1`.
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -16,16 +19,22 @@ import {
 import { type ParameterSchemas, Query, type ValuesOf } from "./query.ts";
 
 const TOPICS_PREFIX = "/topics/";
-/** The URL path segments that may follow the topic name, such as `messages` in `/topics/a/messages`. */
-const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
-  "imported",
-  "messages",
-  "records",
-  "requests",
-  "retained",
-  "series",
-  "stream",
-]);
+/** The path suffixes that may follow `/topics/:topic`. */
+const PARTS = [
+  "",
+  "/imported",
+  "/messages",
+  "/records",
+  "/requests",
+  "/retained",
+  "/retained/payload",
+  "/series",
+  "/stream",
+] as const;
+/** Matches a path whose topic has unencoded slashes, and captures the topic and the suffix. */
+const WITH_SLASHES = /^\/topics\/([^/]*\/.*)(\/(?:messages|stream|retained))$/;
+/** Matches a decoded topic with an empty, `.` or `..` level, which clients and proxies remove from a path. */
+const FRAGILE_LEVEL = /(?:^|\/)\.{0,2}(?:\/|$)/;
 /** Matches the paths that are safe to quote in an error message: short, printable ASCII. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const ONLY_DEAD_LETTERS =
@@ -105,7 +114,7 @@ export const topicParams = {
       params: { code: "invalid_topic" },
     })
     .describe(
-      "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. If a proxy rewrites paths, use the `/topic` routes, which take the topic in the query.",
+      "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. Slashes may stay unencoded if the path ends with `/messages`, `/stream` or `/retained`. The `/topic` routes take the topic in the query instead.",
     ),
 };
 
@@ -117,18 +126,21 @@ export function topicSegment(url: string): string {
 }
 
 /**
- * Suggests correct URLs for an unmatched path whose topic probably has unescaped slashes. For
- * `/topics/a/b/messages` it returns `/topics/a%2Fb/messages` and `/topic/messages?topic=a/b`. Returns a
- * generic example if the path is unsuitable for quoting, and `null` if it is not under `/topics/`.
+ * Suggests correct URLs for a refused path whose topic probably has unencoded slashes. For
+ * `/topics/a/b/series` it returns `/topics/a%2Fb/series` and `/topic/series?topic=a/b`. Returns a generic
+ * example if the path is unsuitable for quoting, and `null` if it is not under `/topics/`.
  */
 export function topicSpellings(url: string): { readonly inPath: string; readonly inQuery: string } | null {
   const path = pathOf(url);
   if (!path.startsWith(TOPICS_PREFIX)) return null;
-  const levels = path.slice(TOPICS_PREFIX.length).split("/");
-  const end = levels.length > 1 && BELOW_TOPIC.has(levels.at(-1)) ? `/${levels.pop()}` : "";
-  const inPath = `${TOPICS_PREFIX}${levels.join("%2F")}${end}`;
-  const isRepeatable = levels.length > 1 && !BELOW_TOPIC.has(levels.at(-2)) && REPEATABLE.test(inPath);
-  return isRepeatable ? { inPath, inQuery: `/topic${end}?topic=${levels.join("/")}` } : EXAMPLE;
+  const rest = path.slice(TOPICS_PREFIX.length);
+  const end = PARTS.findLast((part) => rest.endsWith(part)) ?? "";
+  const name = rest.slice(0, rest.length - end.length);
+  const inPath = `${TOPICS_PREFIX}${name.replaceAll("/", "%2F")}${end}`;
+  // In a path such as `/topics/a/stream/`, the mistake is probably after the suffix, and not in the topic.
+  const isPastSuffix = end === "" && PARTS.some((part) => part !== "" && name.includes(`${part}/`));
+  if (!name.includes("/") || isPastSuffix || !REPEATABLE.test(inPath)) return EXAMPLE;
+  return { inPath, inQuery: `/topic${end}?topic=${name.replace(/[&+]/g, encodeURIComponent)}` };
 }
 
 /** Throws `invalid_topic` unless clients may publish to a topic of this name, or create it. */
@@ -174,24 +186,12 @@ export function topicFilterOf(url: string): string {
   return filter;
 }
 
-/** The path suffixes that may follow `/topics/:topic`. */
-const PARTS = [
-  "",
-  "/imported",
-  "/messages",
-  "/records",
-  "/requests",
-  "/retained",
-  "/retained/payload",
-  "/series",
-  "/stream",
-] as const;
 /** The path prefix that replaces `/topics/:topic` when the topic is given as `?topic=`. */
 const IN_QUERY = "/topic";
 
 /**
- * Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or
- * malformed topic.
+ * Rewrites a request target to have its topic in one path segment. Throws `invalid_request` for a missing or
+ * malformed topic, and `not_found` if a path with unencoded slashes disagrees with `?topic=`.
  */
 export function withTopicInPath(url: string): string {
   const path = pathOf(url);
@@ -200,7 +200,20 @@ export function withTopicInPath(url: string): string {
     if (topic === "") throw invalid("?topic= is missing: /topic/messages?topic=room/1");
     return respelled(url, topic, (part) => path === `${IN_QUERY}${part}`);
   }
-  return path.startsWith(TOPICS_PREFIX) && url.includes("topic=") ? withTopicOfQuery(url, path) : url;
+  if (!path.startsWith(TOPICS_PREFIX)) return url;
+  const topics = url.includes("topic=") ? new Query(url).all("topic") : [];
+  return topics.length === 0 ? withSlashesEncoded(url, path) : withTopicOfQuery(url, path, topics);
+}
+
+/** Rewrites `/topics/a/b/messages` to `/topics/a%2Fb/messages`. Any other URL is left unchanged. */
+function withSlashesEncoded(url: string, path: string): string {
+  const [, name, part] = WITH_SLASHES.exec(path) ?? [];
+  if (name === undefined) return url;
+  if (FRAGILE_LEVEL.test(decodeSegment(name)))
+    throw invalid(
+      `a path cannot carry a topic with an empty, "." or ".." level; put the topic in the query: ${topicSpellings(url)?.inQuery}`,
+    );
+  return `${TOPICS_PREFIX}${name.replaceAll("/", "%2F")}${part}${url.slice(url.search(/[?#]|$/))}`;
 }
 
 /**
@@ -216,14 +229,21 @@ export function withIdInPath(url: string): string {
 
 /**
  * Repairs a URL whose topic name a proxy has altered, for example by decoding `%2F`. It uses the intact name
- * in `?topic=`, so `/topics/a/b/messages?topic=a/b` gets the path `/topics/a%2Fb/messages`. The URL is left
- * unchanged if the two names differ in a way that no proxy would cause.
+ * in `?topic=`, so `/topics/a/b/messages?topic=a//b` gets the path `/topics/a%2F%2Fb/messages`. If the two
+ * names differ in a way that it cannot explain, it leaves an encoded path unchanged, and refuses one with slashes.
  */
-function withTopicOfQuery(url: string, path: string): string {
-  const [topic, another] = new Query(url).all("topic");
-  if (topic === undefined || another !== undefined) return url;
+function withTopicOfQuery(url: string, path: string, [topic = "", another]: readonly string[]): string {
   const left = flattened(decodeSegment(path));
-  return respelled(url, topic, (part) => left === flattened(`${TOPICS_PREFIX}${topic}${part}`));
+  const isPart = (part: string): boolean => left === flattened(`${TOPICS_PREFIX}${topic}${part}`);
+  const repaired = another === undefined ? respelled(url, topic, isPart) : url;
+  // A proxy may have decoded and altered the name, so the path could lead to the wrong topic. The client
+  // library reacts to `not_found` by sending the topic only in the query.
+  if (WITH_SLASHES.test(pathOf(repaired)))
+    throw new JangadaError(
+      "not_found",
+      `?topic= differs from the topic in the path, or is repeated; name the topic once, as in ${EXAMPLE.inQuery}`,
+    );
+  return repaired;
 }
 
 function respelled(url: string, topic: string, isPart: (part: string) => boolean): string {

@@ -13,8 +13,10 @@ import type { Content, Operation, RouteResponse } from "./route.ts";
 const DESCRIPTION = `The HTTP API of a Raft-replicated message broker. HTTP, Server-Sent Events (SSE) and MQTT clients share the same topics.
 
 Every route for a single topic accepts the topic either percent-encoded in the path or in the query:
-\`/topics/room%2F1/messages\` is the same as \`/topic/messages?topic=room/1\`. Prefer the query behind a proxy,
-because many proxies rewrite paths. A client id can also be passed in the query: \`/session?id=\` and \`/client?id=\`.
+\`/topics/room%2F1/messages\` is the same as \`/topic/messages?topic=room/1\`. If the path ends with \`/messages\`,
+\`/stream\` or \`/retained\`, the slashes may stay unencoded, as in \`/topics/room/1/messages\`, unless a level is empty,
+\`.\` or \`..\`. Use the query for such names, and behind a proxy that rewrites paths.
+A client id can also be passed in the query: \`/session?id=\` and \`/client?id=\`.
 
 Unknown query parameters are listed in the response header \`Jangada-Unknown-Parameters\`, and reads ignore them.
 A route that changes state responds with 400 to any undocumented parameter, conditional header or body that could

@@ -357,8 +357,8 @@ function notFound(url: string): JangadaError {
   if (spellings === null) return new JangadaError("not_found");
   const { inPath, inQuery } = spellings;
   const detail =
-    `${ERROR_CODES.not_found}. Slashes of a topic are written as %2F: ${inPath}; ` +
-    `where a proxy changes paths, put the topic in the query: ${inQuery}`;
+    `${ERROR_CODES.not_found}. Unless the path ends with /messages, /stream or /retained, ` +
+    `write a topic's slashes as %2F: ${inPath}; or put the topic in the query: ${inQuery}`;
   return new JangadaError("not_found", detail);
 }
 

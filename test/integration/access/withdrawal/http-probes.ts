@@ -11,9 +11,10 @@ type Body = (topic: string, visit: Visit) => unknown;
 
 /** Returns the request of the visit's row, with its placeholders filled in. */
 export function requestOf({ row, filter, prefix }: Visit, topic = ""): string {
+  const encode = row.includes(", with slashes") ? encodeURI : encodeURIComponent;
   return row
     .split(",")[0]!
-    .replace(/\{topic\}|TOPIC/, encodeURIComponent(topic))
+    .replace(/\{topic\}|TOPIC/, encode(topic))
     .replace("FILTER", encodeURIComponent(filter))
     .replace("PREFIX", prefix)
     .replace(/\{(name|id)\}/, "keeper")
@@ -134,9 +135,9 @@ export const schedulesEach: Probe = async (visit) => {
   return scheduledRuns(visit);
 };
 
-function rawPost({ guest }: Visit, topic: string): string {
-  const head = [`POST /topic/messages?topic=${topic} HTTP/1.1`, "Host: 127.0.0.1", "Content-Length: 2"];
-  return `${[...head, `Authorization: Bearer ${guest.token}`].join("\r\n")}\r\n\r\n12`;
+function rawPost(visit: Visit, topic: string): string {
+  const head = [`${requestOf(visit, topic)} HTTP/1.1`, "Host: 127.0.0.1", "Content-Length: 2"];
+  return `${[...head, `Authorization: Bearer ${visit.guest.token}`].join("\r\n")}\r\n\r\n12`;
 }
 
 async function rawConnection(visit: Visit): Promise<RawConnection> {

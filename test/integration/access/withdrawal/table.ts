@@ -2,7 +2,8 @@
  * Lists every way in and out of the broker. Each row is tried with a denied topic and with a revoked token.
  *
  * The name of a route's row starts with its request. There, TOPIC and {topic} stand for each of the two topics, FILTER
- * and PREFIX cover both, and {name} and {id} are "keeper", a consumer and an MQTT client that read both.
+ * and PREFIX cover both, and {name} and {id} are "keeper", a consumer and an MQTT client that read both. A topic is
+ * percent-encoded, unless the name says "with slashes".
  */
 import * as consumer from "./consumer-probes.ts";
 import * as http from "./http-probes.ts";
@@ -69,8 +70,12 @@ const HTTP_IN: Record<string, Way> = {
   "POST /topic/messages?topic=TOPIC&every=1s&key=k": into(http.schedulesEach),
   "POST /topic/messages?topic=TOPIC, with a cookie": into(http.writesWithCookie),
   "POST /topic/messages?topic=TOPIC, over HTTP/2": into(http.writesEach(), { http2: true }),
-  "POST /topic/messages, on the fast path": into(http.writesOnFastPath),
-  "POST /topic/messages, with a slow upload": into(http.uploadsSlowly),
+  "POST /topics/{topic}/messages, with slashes": into(http.writesEach()),
+  "POST /topics/{topic}/messages, with slashes, over HTTP/2": into(http.writesEach(), { http2: true }),
+  "POST /topics/{topic}/messages, with slashes, on the fast path": into(http.writesOnFastPath),
+  "PATCH /topics/{topic}/retained, with slashes": into(http.writesEach(patch)),
+  "POST /topic/messages?topic=TOPIC, on the fast path": into(http.writesOnFastPath),
+  "POST /topic/messages?topic=TOPIC, with a slow upload": into(http.uploadsSlowly),
   "POST /topic/messages, as a reply": into(http.replies, REPLY),
   "POST /topic/records?topic=TOPIC&separate=true": into(
     http.writesEach((topic) => ({ message: record(topic) })),
@@ -91,6 +96,8 @@ const HTTP_OUT: Record<string, Way> = {
   ...ofTopic("GET /retained/payload", kept(http.readsEach)),
   ...ofTopic("GET /series", kept(http.readsEach)),
   ...ofTopic("GET /imported", kept(http.readsEach)),
+  "GET /topics/{topic}/messages, with slashes": kept(http.readsEach),
+  "GET /topics/{topic}/retained, with slashes": kept(http.readsEach),
   "GET /messages?topic=FILTER": kept(http.reads),
   "GET /messages?topic=FILTER&last=10": kept(http.reads),
   "GET /messages?topic=FILTER&before=now": kept(http.reads),
@@ -143,6 +150,7 @@ const MONITORING: Record<string, Way> = {
 
 const SSE: Record<string, Way> = {
   ...ofTopic("GET /stream", out(stream.followsEach)),
+  "GET /topics/{topic}/stream, with slashes": out(stream.followsEach),
   "GET /stream?topic=FILTER": out(stream.followsLive()),
   "GET /stream?topic=FILTER&format=raw": out(stream.followsLive()),
   "GET /stream?topic=FILTER&waitForAccess=true": out(stream.followsLive()),
