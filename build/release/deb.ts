@@ -13,7 +13,6 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { settingSections } from "../../src/config/help.ts";
 import { glibcBinaries } from "../binaries.ts";
 import { filesIn, MODULES, outputOf, ROOT } from "../files.ts";
 import { SBOM_FILE, sbomWithRuntime } from "../sbom.ts";
@@ -42,7 +41,9 @@ export function maintainer(): string {
 }
 
 /** Every setting with its help, from the table that `jangada serve --help` shows. */
-function settingsFile(): string {
+async function settingsFile(): Promise<string> {
+  // This needs the libraries, which the job that only publishes a release does not install.
+  const { settingSections } = await import("../../src/config/help.ts");
   const blocks = settingSections().flatMap(({ title, rows }) => [
     `### ${title}\n`,
     ...rows.flatMap(({ flag, help, defaultText }) => {
@@ -108,7 +109,7 @@ export async function buildDeb(
       .replace(/^Description=.*\n/m, "$&Documentation=man:jangada(1)\n");
     write(`lib/systemd/system/${name}`, unit);
   }
-  write(`${SHARE}/jangada.yaml`, settingsFile());
+  write(`${SHARE}/jangada.yaml`, await settingsFile());
   copy(join(packed, "docker/alerts.yml"), `${SHARE}/alerts.yml`);
   copy(join(packed, "docker/grafana/dashboards/jangada.json"), `${SHARE}/grafana-dashboard.json`);
 
