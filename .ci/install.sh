@@ -61,12 +61,6 @@ use_conda_node() {
   conda_environment node "nodejs=$(image_node_major)" && export PATH="$tools/node/bin:$PATH"
 }
 
-# Switches to the oldest Node that the tests support. Vite needs 20.19, and this is conda-forge's first build of it.
-use_oldest_test_node() {
-  conda_environment oldest-test-node nodejs=20.19.3
-  export PATH="$tools/oldest-test-node/bin:$PATH"
-}
-
 # Installs the oldest Node that package.json allows and conda-forge has, into $tools/oldest-node.
 install_oldest_node() {
   local version

@@ -9,16 +9,10 @@ updates:
       # The bundled lmdb and its binary packages must have the same version.
       lmdb:
         patterns: [lmdb, "@lmdb/*"]
-      argon2:
-        patterns: ["@node-rs/argon2*"]
       vitest:
         patterns: [vitest, "@vitest/*"]
       patches:
         update-types: [patch]
-    ignore:
-      # These types follow the oldest supported Node.
-      - dependency-name: "@types/node"
-        update-types: ["version-update:semver-major"]
   - package-ecosystem: github-actions
     directory: /
     schedule:
