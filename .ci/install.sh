@@ -81,7 +81,7 @@ install_mqtt_programs() {
   if ! "$tools/paho/bin/python3" -c 'import paho.mqtt' 2> /dev/null; then
     install_python
     python3 -m venv --clear "$tools/paho"
-    "$tools/paho/bin/pip" install -q paho-mqtt==2.2.0
+    "$tools/paho/bin/pip" install -q paho-mqtt==2.2.1
   fi
   export PATH="$tools/paho/bin:$PATH"
 }

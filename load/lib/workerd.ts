@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { build } from "esbuild";
 import { Child } from "./children.ts";
 
-const VERSION = "1.20261217.1";
+const VERSION = "1.20270101.1";
 const COMPATIBILITY_DATE = "2026-12-01";
 const START_MS_MAX = 60_000;
 

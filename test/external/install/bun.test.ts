@@ -1,4 +1,4 @@
-/** Tests `jangada/streams` on Bun and with h3 version 1, which are installed outside the checkout. */
+/** Tests `jangada/streams` on Bun and with h3, which are installed outside the checkout. */
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
@@ -10,7 +10,8 @@ import { autoClose } from "../../support/cleanup.ts";
 import { startTestNode } from "../../support/test-node.ts";
 import { emptyFolder, sh } from "./support.ts";
 
-const HOSTS = { bun: "1.5.0", h3: "1.15.11", hono: "5.0.7" };
+/** Nuxt still uses version 1 of h3. */
+const HOSTS = { bun: "1.5.0", h3: "2.1.2", "h3-v1": "npm:h3@1.15.11", hono: "5.0.10" };
 const COMMON = `
 import { Jangada } from "jangada";
 import { sendStream, streamResponse } from "jangada/streams";
@@ -27,8 +28,12 @@ app.post("/", async (c) => c.json(await client.publish("news", await c.req.text(
 export default { hostname: "127.0.0.1", port, fetch: app.fetch };
 `;
 const H3 = `
+import { H3, serve } from "h3";
+serve(new H3().get("/", (event) => streamResponse(client, event.req, "news")), { hostname: "127.0.0.1", port });
+`;
+const H3_V1 = `
 import { createServer } from "node:http";
-import { createApp, eventHandler, toNodeListener } from "h3";
+import { createApp, eventHandler, toNodeListener } from "h3-v1";
 const app = createApp().use(eventHandler((event) => sendStream(client, event.node.req, event.node.res, "news")));
 createServer(toNodeListener(app)).listen(port, "127.0.0.1");
 `;
@@ -66,8 +71,11 @@ it("Hono on Bun keeps 300 quiet streams open, and can still publish", async () =
   await expect.poll(() => streamsAt(node)).toEqual([]);
 });
 
-it("sendStream in h3 unsubscribes when its reader leaves", async () => {
-  const { app, node } = await start(process.execPath, H3);
+it.each([
+  ["streamResponse in h3", H3],
+  ["sendStream in version 1 of h3", H3_V1],
+])("%s unsubscribes when its reader leaves", async (_, code) => {
+  const { app, node } = await start(process.execPath, code);
   const reader = await read(app);
   expect(await streamsAt(node)).toHaveLength(1);
   reader.close();

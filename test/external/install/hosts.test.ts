@@ -14,10 +14,10 @@ import { browserForTest, newPage } from "../browser/support.ts";
 import { emptyFolder, expectWorking, serve, sh } from "./support.ts";
 
 const HOSTS = {
-  "@hono/node-server": "2.2.0",
+  "@hono/node-server": "2.2.1",
   "@yarnpkg/cli-dist": "4.19.0",
   express: "5.3.0",
-  hono: "5.0.6",
+  hono: "5.0.10",
   next: "16.5.3",
   nodemon: "3.1.15",
   react: "19.3.1",
