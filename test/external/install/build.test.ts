@@ -46,9 +46,9 @@ it("nothing is built when no source changed", async () => {
 
 it("a failed build names the error and leaves the program as it was", async () => {
   const before = builtAtMs();
-  writeFileSync(at("src/broken.ts"), "export const = ;");
-  await expect(build()).rejects.toThrow("src/broken.ts");
-  rmSync(at("src/broken.ts"));
+  appendFileSync(at("src/node/node.ts"), "export const = ;");
+  await expect(build()).rejects.toThrow("src/node/node.ts");
+  await sh(checkout, "git checkout src/node/node.ts");
   await build();
   expect(builtAtMs()).toBe(before);
   expect(readdirSync(checkout).filter((name) => name.startsWith(".build-"))).toEqual([]);
@@ -79,10 +79,10 @@ it("a build recovers from a stale lock and a missing file, and a running node su
   writeFileSync(at("dist/.lock"), "");
   for (const path of [".lock", ...programs().map((name) => `program/${name}`)])
     utimesSync(at(`dist/${path}`), LONG_AGO, LONG_AGO);
-  await sh(checkout, "mv dist/src/node/node.js dist/src/node/stale.js");
+  await sh(checkout, "mv dist/embed/server.js dist/embed/stale.js");
   await build();
-  expect(readdirSync(at("dist/src/node")).filter((name) => /^(node|stale)\.js$/.test(name))).toEqual([
-    "node.js",
+  expect(readdirSync(at("dist/embed")).filter((name) => /^(server|stale)\.js$/.test(name))).toEqual([
+    "server.js",
   ]);
   expect(programs()).toHaveLength(1);
   await expectWorking(running);

@@ -6,7 +6,7 @@ import { repositoryRoot } from "../../../load/lib/paths.ts";
 import { readText } from "../../tidy/source.ts";
 import { sh, tool } from "./support.ts";
 
-const NODES = [process.execPath, ...(process.env["OTHER_NODES"]?.split(" ").filter(Boolean) ?? [])];
+export const NODES = [process.execPath, ...(process.env["OTHER_NODES"]?.split(" ").filter(Boolean) ?? [])];
 const README = /```js\n(import \{ startBroker.*?)```/s.exec(readText("README.md"))?.[1] ?? "throw 'none'";
 const USE = `const broker = await startBroker({ retentionAge: "1h" });
   const { offset } = await broker.client.publish("a", "hello");
@@ -58,8 +58,7 @@ export async function expectEmbeddable(project: string): Promise<void> {
     expect(await sh(project, `'${node}' readme.js 2>&1`)).toBe("");
     for (const file of ["typed.js", "plugin.js"]) expect(await sh(project, `'${node}' ${file}`)).toBe("0");
     expect(await sh(project, `'${node}' --test-reporter=tap node-test.js`)).toContain("# pass 1");
-    if ((await sh(project, `'${node}' -p process.features.require_module`)) === "true")
-      expect(await sh(project, `'${node}' required.cjs`)).toBe("0 true");
+    expect(await sh(project, `'${node}' required.cjs`)).toBe("0 true");
     for (const pool of ["forks", "threads"])
       expect(await sh(project, `NO_COLOR=1 '${node}' ${tool("vitest")} run --pool ${pool}`)).toContain(
         "2 passed",

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { sample } from "../../support/effort.ts";
 import { readText } from "../../tidy/source.ts";
-import { expectEmbeddable } from "./embedded.ts";
+import { expectEmbeddable, NODES } from "./embedded.ts";
 import { emptyFolder, expectWorking, freshCheckout, projectWith, serve, sh, tool } from "./support.ts";
 
 const APP = `
@@ -19,6 +19,10 @@ for await (const message of jangada.subscribe(topic, { from: "earliest" })) {
   break;
 }
 `;
+
+const COMMAND = "node_modules/.bin/jangada";
+/** The path of a Node that is older than package.json allows. `.ci/full install` installs one. */
+const REFUSED_NODE = process.env["REFUSED_NODE"];
 
 let checkout: string;
 let server: string;
@@ -35,6 +39,7 @@ describe("the server", () => {
     async (source) => {
       const project = await projectWith(source === "its package" ? server : `git+file://${checkout}`);
       await expectWorking(await serve(project, "npx --no -- jangada"));
+      for (const node of NODES) await expectWorking(await serve(project, `'${node}' ${COMMAND}`));
       await expectEmbeddable(project);
       const licences = readFileSync(
         join(project, "node_modules/jangada/dist/THIRD-PARTY-LICENSES.txt"),
@@ -42,6 +47,30 @@ describe("the server", () => {
       );
       for (const name of ["fastify", "lmdb", "preact"])
         expect(licences).toContain(readText(`node_modules/${name}/LICENSE`).trim());
+    },
+  );
+
+  it.skipIf(REFUSED_NODE === undefined)(
+    "on an older Node, says in one sentence which version it needs",
+    async () => {
+      const [project, node] = [await projectWith(server), `'${REFUSED_NODE}'`];
+      const minimum = JSON.parse(readText("package.json")).engines.node.replace(">=", "");
+      const version = await sh(project, `${node} -p process.versions.node`);
+      const sentence = `Jangada needs Node ${minimum} or newer, but this is Node ${version}.`;
+      await expect(sh(project, `${node} ${COMMAND} serve`)).rejects.toMatchObject({
+        code: 1,
+        stdout: "",
+        stderr: `${sentence}\n`,
+      });
+
+      const start = "startBroker().catch(({ code, message }) => console.log(code, message));";
+      for (const [file, load] of [
+        ["imported.mjs", 'import { startBroker } from "jangada/server";'],
+        ["required.cjs", 'const { startBroker } = require("jangada/server");'],
+      ] as const) {
+        writeFileSync(join(project, file), load + start);
+        expect(await sh(project, `${node} ${file} 2>&1`), file).toBe(`node_too_old ${sentence}`);
+      }
     },
   );
 
@@ -62,7 +91,7 @@ describe("the server", () => {
 
   it("has exports and types that pass publint and attw", async () => {
     await sh(checkout, `${tool("publint")} --strict '${server}' >&2`);
-    // The package is ES modules only, which Node loads by `require` from 22.12 on.
+    // The package has only ES modules, which Node also loads by `require`.
     await sh(checkout, `${tool("attw")} --profile esm-only '${server}' >&2`);
   });
 
@@ -157,7 +186,7 @@ it.each(sample(["its package"], ["its package", "a git address"]))(
       project,
       `${tool("esbuild")} app.ts --bundle --format=esm --outdir=esbuild && ${tool("vite")} build`,
     );
-    for (const app of ["tsc/app.js", "esbuild/app.ts", "dist/assets/index-*.js"])
+    for (const app of ["tsc/app.js", "esbuild/app.js", "dist/assets/index-*.js"])
       expect(await sh(project, `node ${app}`)).toBe("hello");
   },
 );
