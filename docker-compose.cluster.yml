@@ -80,7 +80,7 @@ services:
     volumes: ["data3:/data", "secret:/run/jangada:ro"]
 
   balancer:
-    image: ${LB_IMAGE:-haproxy:3.0-bookworm}
+    image: ${LB_IMAGE:-haproxy:3.5-trixie}
     entrypoint: ["haproxy"]
     command: ["-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
     volumes: ["./docker/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
@@ -103,7 +103,7 @@ services:
 
   prometheus:
     profiles: [monitoring]
-    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.55.1}
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.17.0}
     volumes:
       - "./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro"
       - "./docker/alerts.yml:/etc/prometheus/alerts.yml:ro"
@@ -115,7 +115,7 @@ services:
 
   grafana:
     profiles: [monitoring]
-    image: ${GRAFANA_IMAGE:-grafana/grafana:11.3.1}
+    image: ${GRAFANA_IMAGE:-grafana/grafana:13.4.1}
     environment:
       # Visitors may only look. Logins are off, because the first administrator would have the password "admin".
       GF_AUTH_ANONYMOUS_ENABLED: "true"
