@@ -33,7 +33,7 @@ serve({
     });
   },
   "GET /htmx.js": file(import.meta.resolve("htmx.org/dist/htmx.min.js")),
-  "GET /sse.js": file(import.meta.resolve("htmx-ext-sse/dist/sse.min.js")),
+  "GET /sse.js": file(import.meta.resolve("htmx.org/dist/ext/hx-sse.min.js")),
   "POST /questions": publishTo("board/questions", "question"),
   "POST /news": publishTo("board/news", "news"),
 });

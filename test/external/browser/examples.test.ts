@@ -2,7 +2,8 @@ import type { BrowserContext, Page } from "playwright-core";
 import { expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.ts";
 import { repositoryRoot } from "../../../load/lib/paths.ts";
-import { freePort } from "../../../load/lib/support.ts";
+import { accepts, freePort } from "../../../load/lib/support.ts";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.ts";
 import { commandsIn } from "../../integration/docs/doc-commands.ts";
 import { autoClose } from "../../support/cleanup.ts";
 import { startTestNode } from "../../support/test-node.ts";
@@ -116,7 +117,7 @@ it("the htmx example fills two lists from two topics of one stream, and shows ma
   const browser = await browserForTest();
   const { page: reader, said } = await newPage(browser);
   const streams: string[] = [];
-  reader.on("request", (request) => request.resourceType() === "eventsource" && streams.push(request.url()));
+  reader.on("request", (request) => request.url().startsWith(node) && streams.push(request.url()));
   await reader.goto(site);
   const writer = await open(browser, site);
   const send = async (label: string, text: string): Promise<void> => {
@@ -141,6 +142,53 @@ it("the htmx example fills two lists from two topics of one stream, and shows ma
     body: MARKUP,
   });
   expect(forged.status).toBe(401);
+});
+
+/** Starts the htmx app, which reaches a node without users through a link that the test can cut. */
+async function startHtmxBehindLink() {
+  const port = await freePort();
+  const site = `http://localhost:${port}`;
+  const node = await autoClose(startTestNode({ corsOrigins: [site] }));
+  const link = await autoClose(TcpProxy.to(new URL(node.url).host));
+  const app = await Child.start(process.execPath, ["clients/examples/htmx/server.js"], {
+    env: { PORT: String(port), JANGADA_URL: `http://${link.authority}` },
+    cwd: repositoryRoot(),
+  });
+  onTestFinished(async () => void (await app.stop()));
+  await expect.poll(() => accepts(port), PATIENCE).toBe(true);
+  return { site, node, link };
+}
+
+it("the htmx example shows each message once, after a failed first connection and after a lost one", async () => {
+  const { site, node, link } = await startHtmxBehindLink();
+  const news: string[] = [];
+  const announce = async (): Promise<void> => {
+    news.unshift(String(news.length));
+    const body = `<li>${news[0]}</li>`;
+    await fetch(`${node.url}/topic/messages?topic=board/news&event=news`, { method: "POST", body });
+  };
+  const { page } = await newPage(await browserForTest());
+  await announce();
+  link.set("closed");
+  await Promise.all([page.waitForEvent("requestfailed"), page.goto(site)]);
+  link.set("open");
+  await items(page, "news").toEqual(news);
+
+  link.set("closed");
+  // The page misses more than the 20 messages with which a new stream begins.
+  while (news.length < 30) await announce();
+  link.set("open");
+  await items(page, "news").toEqual(news);
+});
+
+it("the htmx example keeps a text that it could not send, and says why", async () => {
+  const { site, link } = await startHtmxBehindLink();
+  const page = await open(await browserForTest(), site);
+  link.set("closed");
+  await page.getByLabel("News").fill("Lunch is at noon.");
+  await page.getByLabel("News").press("Enter");
+  await status(page).toBe("That was not sent. The back end failed. Its log has the cause.");
+  expect(await page.getByLabel("News").inputValue()).toBe("Lunch is at noon.");
 });
 
 it("an EventSource that reconnects after the end of its stream gets a 204, and closes", async () => {
