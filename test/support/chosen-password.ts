@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { loginHeader, post } from "../../load/lib/accounts.ts";
 import type { Address } from "../../load/lib/server.ts";
 
-const ADMIN = { name: "admin", password: "pão de açúcar" };
+export const ADMIN = { name: "admin", password: "pão de açúcar" };
 
 /** Adds the first user of a node, which turns authentication on. */
 export async function addChosenPassword(http: Address): Promise<void> {

@@ -99,10 +99,6 @@ const backups = async (): Promise<string[]> => (await type(`ls ${BACKUPS}`)).spl
 async function copyProgram(checkout: string, to: string): Promise<void> {
   for (const path of ["package.json", "dist/jangada.js", "dist/program", "node_modules/@lmdb"])
     cpSync(join(checkout, path), join(machine.root, to, path), { recursive: true });
-  // Release 1.3 and earlier ones have no binary of Argon2.
-  const argon2 = "node_modules/@node-rs";
-  if (existsSync(join(checkout, argon2)))
-    cpSync(join(checkout, argon2), join(machine.root, to, argon2), { recursive: true });
   await type("dpkg-deb --extract jangada_*.deb /opt/node");
   // A Node from conda looks for OpenSSL's settings under the builder's home, and exits if it may not read that.
   const node = 'OPENSSL_CONF=/dev/null exec /opt/node/usr/lib/jangada/node/bin/node "$@"';

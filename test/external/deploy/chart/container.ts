@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers";
 import { delay } from "../../../../load/lib/support.ts";
 
 export const ENTRYPOINT = ["node", "/app/dist/jangada.js"];
-/** The checkout of release 1.3 or earlier has no binary of Argon2. */
+/** Only release 2.0 has `@node-rs`, its binary of Argon2. */
 const IMAGE_FILES = [
   "package.json",
   "dist/jangada.js",

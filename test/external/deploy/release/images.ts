@@ -8,12 +8,13 @@ import { unpackNode } from "../debian-node.ts";
 export const ARCHITECTURES = ["amd64", "arm64"];
 const EMULATOR = "qemu-aarch64-static";
 
-/** Pushes an image that sets `NODE_VERSION`, as the official one does. Resolves with that version. */
-export async function pushBaseImage(reference: string): Promise<string> {
-  let version = "";
+/** Pushes an image that sets `NODE_VERSION`, as the official one does. Resolves with each architecture's version. */
+export async function pushBaseImage(reference: string): Promise<Map<string, string>> {
+  const versions = new Map<string, string>();
   for (const architecture of ARCHITECTURES) {
     const context = emptyFolder();
-    version = await unpackNode(join(context, "root"), architecture);
+    const version = await unpackNode(join(context, "root"), architecture);
+    versions.set(architecture, version);
     writeFileSync(
       join(context, "Dockerfile"),
       `FROM scratch\nCOPY root /\nENV PATH=/usr/bin NODE_VERSION=${version}\n`,
@@ -21,7 +22,7 @@ export async function pushBaseImage(reference: string): Promise<string> {
     await sh(context, `buildah build --quiet --platform linux/${architecture} --manifest base .`);
   }
   await sh(".", `buildah manifest push --quiet --all base docker://${reference}`);
-  return version;
+  return versions;
 }
 
 interface ImageConfig {

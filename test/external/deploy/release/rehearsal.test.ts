@@ -39,7 +39,7 @@ let checkout: string;
 let image: string;
 let chart: string;
 let npmToken: string;
-let baseNode: string;
+let baseNodes: Map<string, string>;
 
 const read = (...path: string[]): string => readFileSync(join(...path), "utf8");
 const purlsIn = (sbom: string): string[] =>
@@ -79,7 +79,7 @@ beforeAll(async () => {
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   for (const login of ["skopeo login", "helm registry login"])
     await sh(settings, `echo ${PASSWORD} | ${login} --username ${USER} --password-stdin ${oci.host}`);
-  baseNode = await pushBaseImage(env.BASE_IMAGE);
+  baseNodes = await pushBaseImage(env.BASE_IMAGE);
 
   checkout = await freshCheckout();
   const changes = "## Unreleased\n\nSee [the\nmanual](docs/README.md).\n";
@@ -223,11 +223,10 @@ describe("from the registries", () => {
     expect(statSync(root).uid).toBe(0);
     expect(config.Labels["org.opencontainers.image.source"]).toBe(`https://github.com/${REPOSITORY}`);
     const purls = purlsIn(read(root, "app/dist/sbom.cdx.json"));
-    expect(purls).toContain(`pkg:generic/node@${baseNode}`);
+    expect(purls).toContain(`pkg:generic/node@${baseNodes.get(architecture)}`);
     const cpu = architecture.replace("amd", "x");
     expect(purls.filter((purl) => purl.includes("-linux-"))).toEqual([
       expect.stringContaining(`lmdb-linux-${cpu}@`),
-      expect.stringContaining(`argon2-linux-${cpu}-gnu@`),
     ]);
 
     const port = await freePort();
