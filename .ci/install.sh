@@ -71,8 +71,12 @@ install_oldest_node() {
   conda_environment oldest-node "nodejs=$version"
 }
 
+# Switches to conda-forge's Python, unless the machine has the version of .python-version, with venv.
 install_python() {
-  python3 -c 'import ensurepip' 2> /dev/null || from_debian /usr/share/doc/python3-venv=python3-venv
+  local version
+  version=$(cat .python-version)
+  [[ $(python3 -c 'import ensurepip, sys; print(sys.version)' 2> /dev/null) != "$version".* ]] || return 0
+  conda_environment python "python=$version" && export PATH="$tools/python/bin:$PATH"
 }
 
 # Installs mosquitto, its clients, and the Paho client for Python. Debian's Paho is too old.
