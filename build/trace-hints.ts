@@ -1,6 +1,7 @@
 /**
  * A standalone build of Next.js has only the files that a tracer finds by reading the code. It follows imports and literal paths, and so
- * misses the files whose names a node computes: the threads' scripts, the pages and the native binaries.
+ * misses the files whose names a node computes: the threads' scripts, the pages and the native binaries. Its parser also
+ * skips a file that has new syntax, such as `using`, and so would miss the import of lmdb.
  */
 import { BINARY_PACKAGES } from "./binaries.ts";
 
@@ -24,6 +25,7 @@ import { fileURLToPath } from "node:url";
 export function neededFiles() {
   readdirSync(join(dirname(fileURLToPath(import.meta.url)), "${program}"));
   const require = createRequire(import.meta.url);
+  require("${program}/node_modules/lmdb");
 ${binaries.join("\n")}
 }
 `;

@@ -160,7 +160,7 @@ describe("the release script", () => {
 it("the client's package has the files of dist/client", async () => {
   const packed = await sh(checkout, `tar -tzf '${client}' package/dist`);
   const entries = readdirSync(join(checkout, "dist", "client"), { recursive: true, encoding: "utf8" });
-  const built = [...entries.filter((name) => /\.[jt]s$/.test(name)), "LICENSE", "sbom.cdx.json"];
+  const built = [...entries.filter((name) => /\.(js|ts|txt)$/.test(name)), "LICENSE", "sbom.cdx.json"];
   expect(packed.split("\n").sort()).toEqual(built.map((name) => `package/dist/${name}`).sort());
 });
 
