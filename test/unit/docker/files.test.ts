@@ -148,6 +148,11 @@ describe("the load balancer", () => {
     }
   });
 
+  it("gives each section its own name, which HAProxy requires from version 3.3", () => {
+    const names = balancer.match(/(?<=^(frontend|backend|listen) )\w+/gm) ?? [];
+    expect(names).toEqual([...new Set(names)]);
+  });
+
   it("never answers a stream request with an error status, which would stop an EventSource from reconnecting", () => {
     const [, streams = ""] = balancer.split("\nbackend streams\n");
     for (const status of [502, 503, 504]) expect(streams).toContain(`errorfile ${status} /dev/null`);
