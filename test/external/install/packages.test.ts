@@ -50,29 +50,27 @@ describe("the server", () => {
     },
   );
 
-  it.skipIf(REFUSED_NODE === undefined)(
-    "on an older Node, says in one sentence which version it needs",
-    async () => {
-      const [project, node] = [await projectWith(server), `'${REFUSED_NODE}'`];
-      const minimum = JSON.parse(readText("package.json")).engines.node.replace(">=", "");
-      const version = await sh(project, `${node} -p process.versions.node`);
-      const sentence = `Jangada needs Node ${minimum} or newer, but this is Node ${version}.`;
-      await expect(sh(project, `${node} ${COMMAND} serve`)).rejects.toMatchObject({
-        code: 1,
-        stdout: "",
-        stderr: `${sentence}\n`,
-      });
+  it("on an older Node, says in one sentence which version it needs", async ({ skip }) => {
+    if (REFUSED_NODE === undefined) skip("REFUSED_NODE names no older Node");
+    const [project, node] = [await projectWith(server), `'${REFUSED_NODE}'`];
+    const minimum = JSON.parse(readText("package.json")).engines.node.replace(">=", "");
+    const version = await sh(project, `${node} -p process.versions.node`);
+    const sentence = `Jangada needs Node ${minimum} or newer, but this is Node ${version}.`;
+    await expect(sh(project, `${node} ${COMMAND} serve`)).rejects.toMatchObject({
+      code: 1,
+      stdout: "",
+      stderr: `${sentence}\n`,
+    });
 
-      const start = "startBroker().catch(({ code, message }) => console.log(code, message));";
-      for (const [file, load] of [
-        ["imported.mjs", 'import { startBroker } from "jangada/server";'],
-        ["required.cjs", 'const { startBroker } = require("jangada/server");'],
-      ] as const) {
-        writeFileSync(join(project, file), load + start);
-        expect(await sh(project, `${node} ${file} 2>&1`), file).toBe(`node_too_old ${sentence}`);
-      }
-    },
-  );
+    const start = "startBroker().catch(({ code, message }) => console.log(code, message));";
+    for (const [file, load] of [
+      ["imported.mjs", 'import { startBroker } from "jangada/server";'],
+      ["required.cjs", 'const { startBroker } = require("jangada/server");'],
+    ] as const) {
+      writeFileSync(join(project, file), load + start);
+      expect(await sh(project, `${node} ${file} 2>&1`), file).toBe(`node_too_old ${sentence}`);
+    }
+  });
 
   it("has the alert rules and the Grafana dashboard", async () => {
     for (const file of ["docker/alerts.yml", "docker/grafana/dashboards/jangada.json"])
