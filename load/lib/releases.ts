@@ -13,11 +13,11 @@ export const RELEASES: ReadonlyMap<string, string> = new Map([
   ["1.1.0", "25900700"],
   ["1.2.0", "c60308c5"],
   ["1.3.0", "4dd58367"],
-  ["2.0.0", "e95e7eac"],
+  ["2.0.0", "c59ecb2f"],
 ]);
 
 /** The release from which this build has to upgrade, and whose programs it has to keep working. */
-export const LAST_RELEASE = "1.3.0";
+export const LAST_RELEASE = "2.0.0";
 
 /** Returns the file that Node runs to start a node of a built checkout. */
 export function programOf(checkout: string): string {

@@ -126,13 +126,16 @@ class Round extends Campaign {
   }
 
   async upgrade(): Promise<void> {
-    const { order, random } = this.#options;
+    const { order, random, from, to } = this.#options;
     const { features } = this;
+    const oldVersion = await clusterVersionOf(from);
+    const raisesVersion = oldVersion !== (await clusterVersionOf(to));
     for (const begin of OPEN_JOBS) features.push(await begin(this.#cluster));
     await this.crowd.begin();
     await this.crowd.waitForProgress(BETWEEN);
     for (const begin of FEATURES) features.push(await begin(this.#cluster));
-    if (order === "rollback") await this.#upgradeAndRollBack();
+    if (order === "rollback")
+      await this.#upgradeAndRollBack(raisesVersion ? ["--max-cluster-version", oldVersion] : []);
     if (order !== "edges-last") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
@@ -158,35 +161,34 @@ class Round extends Campaign {
     }
     if (order === "edges-last") {
       for (const feature of features) await feature.midway?.(await this.#cluster.leader());
-      await this.#replaceLastEdges();
+      await this.#replaceLastEdges(raisesVersion);
     }
-    const behaviour = await adoptedBehaviour(this.#cluster.nodes);
+    const behaviour = raisesVersion ? await adoptedBehaviour(this.#cluster.nodes) : oldVersion;
     if (behaviour === null)
       this.report("wrong_answer", "the group adopted no behaviour, though all its members know one");
     else this.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
     for (const feature of features) await feature.use?.();
     await patchAtAll(this.#cluster);
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
-    // The older build may work or refuse to start, but it must do no damage.
-    await this.#goBack(await this.#cluster.follower());
-    await this.#admitOlder();
+    // At a newer cluster version, the older build may refuse to start, but it must do no damage.
+    const outcomes = [await this.#goBack(await this.#cluster.follower()), await this.#admitOlder()];
+    if (!raisesVersion && outcomes.some((outcome) => outcome !== WORKS))
+      this.report("wrong_answer", "the older build does not start, though the cluster version is the same");
     await this.crowd.stopLoad();
     await this.crowd.check();
     for (const feature of features) this.log(`  ${await feature.check()}`);
   }
 
   /** Runs the new build on all members and edges at the old cluster version, and then the old build again. */
-  async #upgradeAndRollBack(): Promise<void> {
+  async #upgradeAndRollBack(flags: readonly string[]): Promise<void> {
     const { from, to } = this.#options;
     const { nodes, edges } = this.#cluster;
-    const oldVersion = await clusterVersionOf(from);
-    this.log(`  the new build runs with --max-cluster-version ${oldVersion}`);
     for (const node of [...nodes, ...edges]) {
-      this.#give(node.id, to, "--max-cluster-version", oldVersion);
+      this.#give(node.id, to, ...flags);
       await this.#restart(node, false);
     }
     await patchAtAll(this.#cluster);
-    if (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500))
+    if (flags.length > 0 && (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500)))
       throw new Error("the cluster ignored --max-cluster-version");
     for (const node of [...edges, ...nodes]) {
       this.#give(node.id, from);
@@ -205,14 +207,14 @@ class Round extends Campaign {
   }
 
   /**
-   * Replaces the remaining edges. Each older edge must block the new cluster version, even while its member restarts.
+   * Replaces the remaining edges. Each older edge must block a new cluster version, even while its member restarts.
    * The last edge is killed, so it cannot announce that it leaves.
    */
-  async #replaceLastEdges(): Promise<void> {
+  async #replaceLastEdges(raisesVersion: boolean): Promise<void> {
     const { nodes, edges } = this.#cluster;
     const isDecided = (): boolean =>
       this.#isAdopted() || countInLogs(nodes, "the upgrade waits for edges") > 0;
-    if (!(await waitUntil(isDecided, ADOPTED_TIMEOUT_MS, 500)))
+    if (raisesVersion && !(await waitUntil(isDecided, ADOPTED_TIMEOUT_MS, 500)))
       throw new Error("the leader does not say that the upgrade waits for edges");
     for (const edge of edges) {
       await this.#restart(this.#cluster.node(edge.memberId), false);
@@ -280,19 +282,21 @@ class Round extends Campaign {
     return outcome;
   }
 
-  /** Lets a node of the older build try to join the upgraded cluster, and removes it again. */
-  async #admitOlder(): Promise<void> {
+  /** Lets a node of the older build try to join the upgraded cluster, and removes it again. Returns whether it works, as `#goBack` does. */
+  async #admitOlder(): Promise<string> {
     const { from, log } = this.#options;
     const { http } = await this.#cluster.leader();
     this.#give(NEWCOMER, from);
     const place = await this.#testbed.place(NEWCOMER);
     const newcomer = new ClusterNode(NEWCOMER, place, ["--join", `http://${http.host}:${http.port}`]);
-    log(`  the older build as a newcomer ${await outcomeOf(newcomer)}`);
+    const outcome = await outcomeOf(newcomer);
+    log(`  the older build as a newcomer ${outcome}`);
     await newcomer.kill();
     const path = `/cluster/members/${NEWCOMER}`;
     const isGone = (status: number): boolean => status < 300 || status === 404;
     await this.#cluster.command(`remove node ${NEWCOMER}`, "DELETE", path, isGone);
     await this.crowd.waitForProgress(BETWEEN);
+    return outcome;
   }
 }
 

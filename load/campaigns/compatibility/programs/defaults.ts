@@ -42,7 +42,7 @@ async function lastingHistory(stage: Stage): Promise<Count[]> {
   return [good("readings kept, of 48", await keptAfterADay(stage), { required: 48 })];
 }
 
-/** A tracker relies on the deletion of its positions after a day, so it applies the upgrade step of 2.0. */
+/** A tracker relies on the deletion of its positions after a day, so it sets an age limit. */
 async function expiringHistory(stage: Stage): Promise<Count[]> {
   return [
     bad("positions kept, of 48", await keptAfterADay(stage, "--retention-age", "24h"), { required: 0 }),

@@ -115,8 +115,8 @@ function publishNumbers(client: Jangada, topic: string, count: number): Promise<
 }
 
 /**
- * Returns a function that publishes as a user, through one shared client. It applies the upgrade step of 2.0: each
- * user's calls go through `as`, so that they do not wait for those of other users.
+ * Returns a function that publishes as a user, through one shared client. Each user's calls go through `as`, so that
+ * they do not wait for those of other users.
  */
 async function sharedClient(
   stage: Stage,

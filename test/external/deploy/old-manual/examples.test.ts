@@ -11,7 +11,7 @@ import type { JsonTestResults } from "vitest/node";
 import { Child } from "../../../../load/lib/children.ts";
 import { runCommand } from "../../../../load/lib/commands.ts";
 import { repositoryRoot } from "../../../../load/lib/paths.ts";
-import { LAST_RELEASE, RELEASES } from "../../../../load/lib/releases.ts";
+import { builtCheckout, LAST_RELEASE, RELEASES } from "../../../../load/lib/releases.ts";
 import { freePort } from "../../../../load/lib/support.ts";
 import { PATIENCE_MS } from "../../../support/until.ts";
 import { readText } from "../../../tidy/source.ts";
@@ -54,6 +54,14 @@ const APPS = [
   "thermostats/start.js",
 ];
 
+/** What the release's tests and apps take from its own build, and where they find it. None of it is the product. */
+const FROM_RELEASE_BUILD: readonly (readonly [from: string, to: string])[] = [
+  ...["load", "test", "src", "cluster", "common"].map((it) => [`dist/${it}`, `dist/${it}`] as const),
+  ...["htmx.org", "htmx-ext-sse"].map(
+    (it) => [`node_modules/${it}`, `clients/examples/node_modules/${it}`] as const,
+  ),
+];
+
 let checkout: string;
 
 beforeAll(async () => {
@@ -62,6 +70,9 @@ beforeAll(async () => {
   // The global setup would build again, because the examples count as sources.
   writeFileSync(join(checkout, "test/support/global-setup.ts"), "export function setup() {}\n");
   await replaceWithRelease([...MANUAL, ...TESTS.map(([path]) => path)]);
+  const built = await builtCheckout(LAST_RELEASE);
+  for (const [from, to] of FROM_RELEASE_BUILD)
+    cpSync(join(built, from), join(checkout, to), { recursive: true });
   for (const path of NOT_EXAMPLES) rmSync(join(checkout, path));
   for (const edit of [...HARNESS_EDITS, ...UPGRADE_STEPS]) apply(edit);
 });
