@@ -165,7 +165,7 @@ const REFUSAL_TEXTS: Readonly<Record<HandshakeRefusalCode, string>> = {
   peer_unauthorized:
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
   peer_version:
-    "one of the two nodes runs a release that is too old for the other: from a release before 1.3.0, stop all members and start the new build, or go through 1.3.0",
+    "one of the two nodes runs a release that is too old for the other: from a release before 1.3.0, stop all members and start the new build, or go through 1.3.0 and 2.0.0",
   wrong_cluster:
     "the two nodes belong to different clusters: check the peer's address; the nodes of a new cluster need the same --initial-cluster, and either the same restored backup or none",
   wrong_node_id: "the node at that address has another id: check --initial-cluster or --join",

@@ -197,7 +197,7 @@ function dropsText(drops: Wire.ShareDrops): string {
   return `${drops.total} dropped${causes.length > 0 ? ` (${causes.join(", ")})` : ""}`;
 }
 
-/** Returns the columns for what only some groups have. A node of release 1.3.0 sends none of these fields. */
+/** Returns the columns for what only some groups have. */
 function extraColumns(group: Wire.ShareGroup): string[] {
   const { withheld, restricted, unauthorized, failing, dead, namedWorkers = [], permanent, ended } = group;
   return [

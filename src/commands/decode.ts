@@ -6,10 +6,15 @@
 import { ByteReader } from "../base/codec/byte-reader.ts";
 import { FatalError } from "../base/errors.ts";
 import { readActor } from "../state-machine/access/codec.ts";
-import { NEWEST_CLUSTER_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.ts";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.ts";
 import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.ts";
 import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.ts";
-import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/replay-rules.ts";
+import {
+  ADMISSION_SINCE,
+  DEADLINES_SINCE,
+  PUBLISHERS_SINCE,
+  SCHEMAS_SINCE,
+} from "../state-machine/replay-rules.ts";
 import { readViolation } from "../state-machine/schemas/codec.ts";
 import type { Violation } from "../state-machine/schemas/commands.ts";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.ts";

@@ -7,9 +7,10 @@
 import { ByteWriter } from "../base/codec/byte-writer.ts";
 import { FatalError } from "../base/errors.ts";
 import { sinceOfIdentity, writeActor } from "../state-machine/access/codec.ts";
-import { OLDEST_SERVING_VERSION, SCHEMAS_SINCE } from "../state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../state-machine/cluster-version.ts";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.ts";
 import { PUBLISH_RULES, rulesOf, sinceOfCommand } from "../state-machine/features.ts";
+import { SCHEMAS_SINCE } from "../state-machine/replay-rules.ts";
 import { writeViolation } from "../state-machine/schemas/codec.ts";
 import { type EncodedActor, encodeActor, isAnonymous } from "./anonymous-actor.ts";
 import * as format from "./format.ts";
@@ -28,7 +29,7 @@ export class EnvelopeEncoder {
    * The lowest cluster version that supports every command in the current batch. The batch is written in that
    * version's format, so that older nodes can read it.
    */
-  #clusterVersion = OLDEST_SERVING_VERSION;
+  #clusterVersion = BASE_FORMAT_VERSION;
   readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
     lastTopic: null,
     hasDeadline: false,
@@ -58,7 +59,6 @@ export class EnvelopeEncoder {
    * Starts encoding a new batch of commands for the Raft log, discarding any unfinished one. `origin` is the
    * id of the proposing node, in at most 128 characters. `incarnation` is a number that increases whenever
    * that node restarts. The state machine rejects the commands if they reach the log after `deadline`.
-   * A `schemaRevision` above 0 requires cluster version 12.
    */
   begin(
     origin: string,
@@ -74,7 +74,7 @@ export class EnvelopeEncoder {
     this.#soFar.lastTopic = null;
     this.#lastActor = null;
     writer.skip(format.HEADER_BYTES);
-    this.#clusterVersion = OLDEST_SERVING_VERSION;
+    this.#clusterVersion = BASE_FORMAT_VERSION;
     let flags = 0;
     writer.uint64At(format.INCARNATION_AT, incarnation);
     this.#soFar.hasDeadline = deadline !== undefined;

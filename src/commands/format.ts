@@ -25,7 +25,7 @@
  * apart. Zero is never a valid code.
  *
  * Each format version only extends the previous one, so one decoder reads them all. Since version 6, a format
- * version equals the cluster version that introduced it. The encoder writes `OLDEST_SERVING_VERSION`, unless the
+ * version equals the cluster version that introduced it. The encoder writes `BASE_FORMAT_VERSION`, unless the
  * batch's contents need a newer one.
  */
 

@@ -3,7 +3,7 @@
  * the Raft log. They rewrite only its header, without decoding the commands.
  */
 import type { LogTime } from "../../common/log-time.ts";
-import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../state-machine/cluster-version.ts";
 import * as format from "./format.ts";
 
 /**
@@ -32,8 +32,8 @@ export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime):
  */
 export function markLacksCapacity(payload: Uint8Array): Uint8Array {
   const copy = new Uint8Array(payload);
-  // A member of release 1.3.0 forwards some batches in a format that is too old to have this flag.
-  copy[0] = Math.max(payload[0] ?? 0, OLDEST_SERVING_VERSION);
+  // A leader that waits for the upgrade can get batches from release 1.3.0, in a format without this flag.
+  copy[0] = Math.max(payload[0] ?? 0, BASE_FORMAT_VERSION);
   copy[format.FLAGS_AT] = (payload[format.FLAGS_AT] ?? 0) | format.LACKS_CAPACITY;
   return copy;
 }

@@ -65,7 +65,7 @@ export function count(least: number, most: number, placeholder = "N"): SettingKi
  */
 export function clusterVersionLimit(oldest: number): SettingKind<number> {
   const kind = count(oldest, 255);
-  const step = `for a cluster below version ${oldest}, remove the setting from all members, and see "Upgrading from before 1.3.0" in docs/operations/upgrades.md`;
+  const step = `for a cluster below version ${oldest}, remove the setting from all members, and see "Upgrading from an older cluster version" in docs/operations/upgrades.md`;
   const read = (raw: unknown): unknown => kind.schema.safeParse(raw).data;
   return { ...kind, schema: z.preprocess(read, z.int(must(`${kind.expected} (${step})`))) };
 }

@@ -380,7 +380,6 @@ export class Front {
       buffers,
       tls,
       usage: gate.usage,
-      gate,
       authenticationService: this.authenticationService,
       facts: () => this.#facts(serving.fullSignal.isFull),
       url: () => this.#url(),

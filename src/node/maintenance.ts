@@ -7,7 +7,7 @@
  */
 
 import type { RaftNode } from "../../cluster/node.ts";
-import { FOREVER, limits as usualLimits } from "../base/limits/limits.ts";
+import { limits as usualLimits } from "../base/limits/limits.ts";
 import type { LogClock } from "../commands/log-clock.ts";
 import type { Replica } from "../replica/applying/replica.ts";
 import type { DiskQuotas } from "../replica/disk/disk-quotas.ts";
@@ -49,7 +49,7 @@ export interface MaintenanceParts {
   readonly clock: LogClock;
   readonly contact: Pick<ContactWatch, "currentAtMs">;
   readonly diskQuotas: Pick<DiskQuotas, "freeSpaceOf">;
-  readonly evictor: Pick<TopicEvictor, "prepare" | "evictDayOld">;
+  readonly evictor: Pick<TopicEvictor, "prepare">;
   readonly dueMessageGate: Pick<DueMessageGate, "nextDueMs">;
   readonly feeds: Pick<Feeds, "retained" | "clusterVersions">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
@@ -146,8 +146,6 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const evictions = new TopicEvictions({
     ...common,
     machine: () => replica.machine,
-    hasDefaultAge: () =>
-      !config.explicitRetention?.includes("retentionAgeMs") && settings.current().retentionAgeMs === FOREVER,
     periodMs: limits.topicLookPeriodMs,
   });
   const retention = createRetention({ ...ports, ...common, evictions, settings: () => settings.current() });
@@ -264,7 +262,7 @@ function createClusterVersionUpgrader(
       return [...voters, ...learners].filter((id) => id !== config.nodeId);
     },
     nodesUp: () => replica.machine.nodes.up(),
-    // A leader of release 1.3.0 upgrades only when no member expects edges to return. A member that cannot
+    // A leader of an earlier release upgrades only when no member expects edges to return. A member that cannot
     // start before that upgrade must therefore expect none.
     isStarting: () => edges.isStarting && !servingUpgrader.isNeeded,
     returnMs: limits.edgeGoneAfterMs,

@@ -80,7 +80,6 @@ interface Front {
   readonly sockets: SocketBudget;
   readonly buffers: BufferBudget;
   readonly usage: UsageTracker;
-  readonly gate: OverviewSources["gate"];
   readonly tls: TlsService | null;
   readonly authenticationService: Pick<LoginService, "trouble"> | null;
   readonly facts: Monitoring["facts"];
@@ -209,7 +208,6 @@ function createOverview(
     metrics: parts.metrics,
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
-    gate: front.gate,
     url: front.url,
     memories: () => serving.memory.advisedUses(),
     clients: () => clientsOf(front),

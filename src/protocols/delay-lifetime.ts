@@ -4,6 +4,7 @@
  */
 import { quoted } from "../../common/format.ts";
 import type { Identity } from "../base/access/model.ts";
+import { JangadaError } from "../base/errors.ts";
 import type { Gate } from "../services/security/gate.ts";
 import type { DelayTiming } from "./delay-rules.ts";
 
@@ -22,18 +23,10 @@ export function assertWithinLifetime(gate: Gate, identity: Identity, timing: Del
   const command = isToken
     ? `jangada issuer set ${quoted(issuer)} --allow-delayed`
     : "jangada serve --login-allow-delayed";
-  const senders = isToken ? `tokens of the issuer ${JSON.stringify(issuer)}` : "users of the login service";
-  // The step outlives the request, so it keeps only the part of the identity that it needs.
-  const origin: Identity = { by, issuer, user: "", groups: [], revision: 0, expiresAtMs };
-  const step = {
-    cause: `${senders} create schedules, or delayed messages that are due after their credentials expire`,
-    command,
-    isMissing: () => !gate.mayOutlive(origin),
-  };
   const subject = isSchedule ? "a schedule" : "this delayed message";
   const end = `the ${isToken ? "token" : "authentication"}, which expires at ${new Date(expiresAtMs).toJSON()}`;
-  gate.upgradeSteps.require(
-    step,
+  throw new JangadaError(
+    "not_authorized",
     `${subject} would outlive ${end}; an administrator can allow that with \`${command}\``,
   );
 }

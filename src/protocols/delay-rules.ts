@@ -52,7 +52,7 @@ export function scheduleOf(
   const every = option("every");
   const cron = option("cron");
   // Without `every` or `cron`, the publish does not repeat. A time zone option is then meaningless, but is
-  // not an error, because a program written for 1.3.0 may send it.
+  // not an error, because a program may use that name for a value of its own.
   if (every === undefined && cron === undefined) return undefined;
   if (every !== undefined && cron !== undefined)
     throw invalid(`give either ${label("every")} or ${label("cron")}, not both`);

@@ -7,7 +7,6 @@
 import type { Identity } from "../base/access/model.ts";
 import type { StallSensor } from "../base/runtime/stall-sensor.ts";
 import { clientTopicOf } from "../base/topic-names/topic-name.ts";
-import { replicableIdentity } from "../state-machine/access/codec.ts";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
@@ -175,12 +174,8 @@ export class LocalBroker implements NodeBroker {
   #completed(command: Command): Command {
     if (command.kind !== "open-session")
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
-    const { timeMs: seenMs, clusterVersion } = this.#options.replica.machine;
-    const { identity } = command;
-    const open = identity?.certificates
-      ? { ...command, identity: replicableIdentity(identity, clusterVersion) }
-      : command;
-    const timed = open.arrivedMs === undefined ? open : { ...open, seenMs };
+    const seenMs = this.#options.replica.machine.timeMs;
+    const timed = command.arrivedMs === undefined ? command : { ...command, seenMs };
     if (!this.state.presences.announcesClients) return timed;
     return this.#withTopicIfCapacity(
       this.#isOwnerUnreachable(command.clientId) ? { ...timed, isOwnerUnreachable: true } : timed,
@@ -231,9 +226,8 @@ export class LocalBroker implements NodeBroker {
   }
 }
 
-export function withActor(machine: Machine, command: Command, client: Identity | undefined): Command {
-  if (client === undefined) return command;
-  const identity = replicableIdentity(client, machine.clusterVersion);
+export function withActor(machine: Machine, command: Command, identity: Identity | undefined): Command {
+  if (identity === undefined) return command;
   const { revision } = machine.access;
   if (command.kind !== "publish") return { ...command, actor: { revision, identity } };
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of

@@ -94,7 +94,7 @@ export interface CommandRules<Kind> {
   /**
    * Returns the lowest cluster version that supports the command with these fields. It determines the format
    * version of the batch. Nodes reject the command until the cluster has adopted that version, because an
-   * older member could not decode it. Only a command that `OLDEST_SERVING_VERSION` fully supports may omit it,
+   * older member could not decode it. Only a command that `BASE_FORMAT_VERSION` fully supports may omit it,
    * which test/unit/state-machine/features.test.ts checks. `apply` must not reject a command for needing
    * that version, because it also replays older entries.
    */

@@ -3,7 +3,7 @@
 import type { StateSize } from "../base/limits/limits.ts";
 import { ACCESS } from "./access/rules/feature.ts";
 import { ALARMS } from "./alarms/rules/feature.ts";
-import { OLDEST_SERVING_VERSION } from "./cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import { CONSUMERS } from "./consumers/rules/feature.ts";
 import { DELAYS } from "./delays/rules/feature.ts";
@@ -99,7 +99,7 @@ export function rulesOf({ kind }: Command): CommandRules<Command> {
 
 /** Returns the lowest cluster version at which a node may propose a command. See `CommandRules.since`. */
 export function sinceOfCommand(command: Command): number {
-  return rulesOf(command).since?.(command) ?? OLDEST_SERVING_VERSION;
+  return rulesOf(command).since?.(command) ?? BASE_FORMAT_VERSION;
 }
 
 /**

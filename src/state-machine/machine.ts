@@ -8,7 +8,7 @@ import { invariantError } from "../../common/errors.ts";
 import type { GivenMemory, StateSize } from "../base/limits/limits.ts";
 import { ActiveFeatures } from "./active-features.ts";
 import { applyCommand } from "./apply-command.ts";
-import { OLDEST_SERVING_VERSION } from "./cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "./cluster-version.ts";
 import type { Command, Envelope, PublishCommand } from "./command.ts";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.ts";
 import type { StoredPart } from "./feature.ts";
@@ -141,7 +141,7 @@ export class Machine {
 
   /** Returns whether the cluster version is high enough for this command. */
   supports(command: Command): boolean {
-    const since = command.kind === "publish" ? OLDEST_SERVING_VERSION : sinceOfCommand(command);
+    const since = command.kind === "publish" ? BASE_FORMAT_VERSION : sinceOfCommand(command);
     return this.#state.clusterVersion >= since;
   }
 

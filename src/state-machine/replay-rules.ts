@@ -93,3 +93,29 @@ export const RECENT_READINGS_SINCE = 11;
 export const REVOKED_TOKENS_SINCE = 11;
 /** The unconfirmed deliveries of bridges and webhooks are recorded, and so are the ends of shared subscriptions. */
 export const UNCONFIRMED_SINCE = 11;
+
+/** The lead of an issuer's clock, and whether its tokens have ids, are recorded for revocations. */
+export const CLOCK_LEADS_SINCE = 12;
+/** A consumer whose backlog is full refuses publishes to its topics, unless it is set to drop. */
+export const FULL_BACKLOGS_SINCE = 12;
+/** A connection that was taken over is remembered with its process, until that process closes it. */
+export const HANDOVERS_SINCE = 12;
+/** Idle automatic topics can be evicted with their messages. */
+export const IDLE_TOPICS_SINCE = 12;
+/** An alarm's duration can pass between the own times of readings. */
+export const OWN_TIMES_SINCE = 12;
+/** A new webhook gets the alarms that are raised. */
+export const RAISED_ALARMS_SINCE = 12;
+/** Client certificates can be revoked, and an identity records its chain. */
+export const REVOKED_CERTIFICATES_SINCE = 12;
+/** Only named workers pull jobs, a reply needs a write grant, and a delayed message's key belongs to its user. */
+export const SAFE_ACCESS_SINCE = 12;
+/** Topics can have schemas, and a batch that was checked against other schemas than the current ones is skipped. */
+export const SCHEMAS_SINCE = 12;
+/**
+ * A shared subscription has a backlog on disk and dead letters, keeps what its workers may not read, and can be
+ * created and moved by an operator. A consumer's messages wait for a permission too.
+ */
+export const STORED_GROUPS_SINCE = 12;
+/** Alarms respect units, and `unavailable` clears none. */
+export const UNUSABLE_VALUES_SINCE = 12;

@@ -49,12 +49,6 @@ export interface Profile {
   };
   /** Which voters may have wrong clocks. Durations are guaranteed only while a majority's clocks are right. */
   readonly wrongClocks: "minority" | "any";
-  /** Whether founding members may start with an old build, which supports only an earlier cluster version. */
-  readonly hasOldBuilds?: boolean;
-  /** The cluster version of the build with which all founding members start. By default, most start with the newest. */
-  readonly firstBuild?: number;
-  /** Keeps the cluster at this version, as `--max-cluster-version` does. */
-  readonly clusterVersionMax?: number;
   /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
   /** Whether a member's links sometimes pass only small frames. In short runs this is off, unless the mode or a test turns it on. */

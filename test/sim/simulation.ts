@@ -159,7 +159,6 @@ class Simulation {
     const drawn = profileOf(world.chance.stream("profile"), nodes, length, seams.stores);
     const profile = {
       ...drawn,
-      hasOldBuilds: true,
       hasBlackHoles: drawn.hasBlackHoles || mode === "black-holes",
       hostileMs: drawn.hostileMs * (HOSTILE_FACTOR[mode] ?? 1),
       ...(mode === "groups" && groupsProfile(world.chance.stream("groups"))),
@@ -231,7 +230,7 @@ class Simulation {
     ];
     this.#tracer = profile.hasTraces ? new Tracer(setting, serving) : null;
     this.#tracer?.start();
-    this.#groups = mode === "groups" ? new GroupWorkload(setting, this.#group, serving) : null;
+    this.#groups = mode === "groups" ? new GroupWorkload(setting, serving) : null;
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
     this.#readers = named("r", readers).map((name) => new Reader(name, setting, serving));
   }

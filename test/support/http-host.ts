@@ -68,7 +68,6 @@ export async function startHttpHost(
   const meters = new Meters(clock);
   const gate = overrides.gate ?? plainGate(broker, clock);
   const overview = new Overview({
-    gate,
     clock,
     meters,
     metrics,

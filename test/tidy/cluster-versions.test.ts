@@ -4,10 +4,14 @@ import { OLDEST_SERVING_VERSION } from "../../src/state-machine/cluster-version.
 import { at, isNode, nameOf, parseSource, readSources, type SourceFile, walk } from "./source.ts";
 
 const REPLAY_RULES = "src/state-machine/replay-rules.ts";
-/** The files outside the state machine that take part in replay. */
-const REPLAYERS = ["src/commands/decode.ts", "src/replica/applying/pending-erasure.ts"];
+/** The files outside the state machine that take part in replay, or write the format version of an entry. */
+const REPLAYERS = [
+  "src/commands/decode.ts",
+  "src/commands/encode.ts",
+  "src/replica/applying/pending-erasure.ts",
+];
 /** The constants that give the range of versions. They are not the version of a feature. */
-const BOUNDS = ["FIRST_CLUSTER_VERSION", "OLDEST_SERVING_VERSION"];
+const BOUNDS = ["FIRST_CLUSTER_VERSION", "OLDEST_SERVING_VERSION", "NEWEST_CLUSTER_VERSION"];
 /** Matches the name of a version constant. Those of stored formats, such as `RECORD_VERSION`, do not match. */
 const VERSION_CONSTANT = /_SINCE$|(?<!^RECORD_VERSION)_CLUSTER_VERSION$/;
 const VERSION_VALUE = /(clusterVersion|behaviour)(Max)?$/i;
@@ -68,9 +72,9 @@ describe("the check of cluster versions", () => {
   });
 
   test.each([
-    "const SCHEMAS_SINCE = 12;",
+    "const FUTURE_SINCE = 255;",
     "const RECORD_VERSION = 2;",
-    "clusterVersion < SCHEMAS_SINCE;",
+    "clusterVersion < FUTURE_SINCE;",
     "version > 1;",
   ])("allows %s", (text) => {
     expect(check(text)).toEqual([]);

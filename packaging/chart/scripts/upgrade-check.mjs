@@ -21,8 +21,8 @@ const TIMEOUT_MS = 10_000;
 /** A problem must last for this many attempts, because a pod's status lags behind its node. */
 const ATTEMPTS = 5;
 const PAUSE_MS = 2_000;
-/** The cluster version of release 1.3.0. */
-const ROLLING_VERSION_MIN = 11;
+/** The lowest cluster version at which this chart's release serves clients. */
+const ROLLING_VERSION_MIN = 12;
 
 const see = (heading) => `See "${heading}" in docs/operations/kubernetes.md`;
 const namesOf = (members) => members.map(({ name }) => name).join(", ");
@@ -146,9 +146,10 @@ async function checkVersion(members) {
   });
   const supported = Number(/behaviour (\d+)/.exec(version)?.[1]);
   // The first updated pod would never become ready, because it serves no clients below that version.
-  if (behaviour < ROLLING_VERSION_MIN && supported > ROLLING_VERSION_MIN)
+  if (behaviour < ROLLING_VERSION_MIN && supported >= ROLLING_VERSION_MIN)
     throw new Error(
-      `the cluster is at version ${behaviour}, and a rolling upgrade to ${TARGET.image} needs ${ROLLING_VERSION_MIN}. First upgrade to 1.3.0, without maxClusterVersion`,
+      `the cluster is at version ${behaviour}, and a rolling upgrade to ${TARGET.image} needs ${ROLLING_VERSION_MIN}. ` +
+        'First upgrade to 2.0.0 with its own chart, without maxClusterVersion. See "Upgrading from an older cluster version" in docs/operations/upgrades.md',
     );
   if (behaviour > supported)
     throw new Error(

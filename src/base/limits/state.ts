@@ -52,7 +52,7 @@ export const stateLimits = {
    */
   sharedOutstandingMax: 256,
   /**
-   * From cluster version 12, a fast subscriber may be assigned up to this many messages of a backlog, so that it
+   * A fast subscriber may be assigned up to this many messages of a backlog, so that it
    * needs fewer commits. Its node still sends it only `sharedOutstandingMax` at a time.
    */
   sharedAssignedMax: 2_048,

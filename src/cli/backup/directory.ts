@@ -65,8 +65,8 @@ async function rotate(base: URL, directory: string, { keep, dataDir }: Directory
   await removeAbandoned(directory, names);
   const paths = names.filter((name) => DATED_NAME.test(name)).map((name) => join(directory, name));
   const estimate = await estimateAt(base);
-  const destination = await destinationOf(directory, dataDir, estimate?.disks);
-  if (estimate !== null && destination !== null)
+  const destination = await destinationOf(directory, dataDir, estimate.disks);
+  if (destination !== null)
     await makeRoom(destination, estimate.bytes, await earlierThan(estimate, paths), keep);
   const path = join(directory, `jangada-${new Date().toISOString().replaceAll(":", "-")}.backup`);
   const { header, description } = await saveToFile(base, path, spaceCheck(destination, directoryReserve));

@@ -66,8 +66,8 @@ export async function save(base: URL, file: string, dataDir: string): Promise<vo
   const directory = dirname(await realpath(file).catch(() => file));
   try {
     const estimate = await estimateAt(base);
-    const destination = await destinationOf(directory, dataDir, estimate?.disks);
-    if (estimate !== null && destination !== null) {
+    const destination = await destinationOf(directory, dataDir, estimate.disks);
+    if (destination !== null) {
       const reservedBytes = fileReserve(destination, estimate.bytes);
       if (destination.freeBytes - estimate.bytes < reservedBytes)
         throw doesNotFit(destination, estimate.bytes, reservedBytes);

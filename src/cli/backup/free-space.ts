@@ -65,7 +65,7 @@ export const fileReserve: Reserve = (destination) => (destination.isShared ? bac
 
 /**
  * Creates the check for a backup that is being written. It is needed even if the estimated size fits, because
- * the node and other programs keep writing, and because releases before 2.0 give no estimate.
+ * the node and other programs keep writing.
  */
 export function spaceCheck(destination: Destination | null, reserve: Reserve): SpaceCheck {
   let backupBytes = 0;

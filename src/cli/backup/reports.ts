@@ -1,24 +1,18 @@
 /** The requests that surround a backup: asking for its size, and telling the cluster how it ended. */
 
 import type * as Wire from "../../../clients/js/src/wire.ts";
-import { asError, systemCode } from "../../../common/errors.ts";
+import { asError } from "../../../common/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { BACKUP_CAUSE_LENGTH_MAX } from "../../services/backup/backup-file.ts";
 import { noteWarning } from "../base/output.ts";
 import { call } from "../remote/api.ts";
 import { requestOnce, SILENCE_MS_MAX, withRetryAfter } from "../remote/http.ts";
 
-/** Resolves with `null` if the node runs a release before 2.0, which gives no estimate. */
-export async function estimateAt(base: URL): Promise<Wire.BackupEstimate | null> {
+export function estimateAt(base: URL): Promise<Wire.BackupEstimate> {
   const shape = { bytes: "number", eventId: "string", disks: "array" } as const;
-  try {
-    return await withRetryAfter(() =>
-      call<Wire.BackupEstimate>(base, "GET backup/estimate", shape, { responseMsMax: limits.backupStallMs }),
-    );
-  } catch (failure) {
-    if (systemCode(failure) === "not_found") return null;
-    throw failure;
-  }
+  return withRetryAfter(() =>
+    call<Wire.BackupEstimate>(base, "GET backup/estimate", shape, { responseMsMax: limits.backupStallMs }),
+  );
 }
 
 /** Has the cluster record the time of the backup. A failure is only a warning, because the backup is good. */

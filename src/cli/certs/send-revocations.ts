@@ -15,7 +15,7 @@ export function asHex(serial: string): string {
 /**
  * Revokes certificates in the whole cluster, and returns the totals. Serial numbers are as in `CertificateId`. With
  * `user`, the certificates of that user's sessions are revoked too. Repeating the call is safe. The node's warnings
- * are printed. Throws `JangadaError`, for example `upgrade_pending` before cluster version 12.
+ * are printed. Throws `JangadaError`.
  */
 export async function sendRevocations(
   base: URL,

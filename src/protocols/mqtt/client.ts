@@ -7,7 +7,6 @@ import type { MqttFacts } from "../../services/overview/clients/own-clients.ts";
 import type { ConnectionBacklog } from "../../services/overview/statistics/lags.ts";
 import type { Meter } from "../../services/overview/statistics/meters.ts";
 import { hasRates } from "../../services/security/usage.ts";
-import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { SubscriptionOptions } from "../../state-machine/command.ts";
 import type { DisplacedReason } from "../../state-machine/effects.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
@@ -450,9 +449,8 @@ export class Client
     // connected before cluster version 11.
     if (gate.isWithdrawn(access.identity)) this.#withWill = false;
     // A shared subscription gives its worker only what that may read. Closing the connection could end the group.
-    const keepsShares = this.context.broker.state.clusterVersion >= STORED_GROUPS_SINCE;
     const isKept = ({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): boolean =>
-      (keepsShares && share !== "") || access.permissions.keeps(before.narrow({ filter }));
+      share !== "" || access.permissions.keeps(before.narrow({ filter }));
     if (!gate.admits(access.identity) || !subscriptions.all().every(isKept)) {
       this.connection.refuse(...DISPLACED.revoked);
       return;

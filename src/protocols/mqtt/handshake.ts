@@ -198,7 +198,7 @@ export class Handshake implements PacketHandler {
     }
     this.#clientId =
       connect.clientId === "" ? `jangada-${context.random.tag(ASSIGNED_ID_CHARACTERS)}` : connect.clientId;
-    assertKnownMethod(context, connect);
+    assertKnownMethod(connect);
     this.#presence = presenceIn(connect);
     assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
@@ -354,9 +354,6 @@ function connackOf(
   if (connect.level !== LEVEL_5) return response;
   const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
-  // Confirm in CONNACK that this node supports compare-and-swap on retained messages. A program that follows the
-  // manual of 1.3.0 checks this before it relies on the conditions of a publish.
-  if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);
   return {
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),
     receiveMax: limits.receiveMax,

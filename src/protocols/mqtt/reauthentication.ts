@@ -4,10 +4,8 @@
  */
 import type { Identity } from "../../base/access/model.ts";
 import { ERROR_CODES } from "../../base/errors.ts";
-import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.ts";
 import { authenticate } from "./authentication.ts";
 import { Pause } from "./connection.ts";
-import type { ServerContext } from "./context.ts";
 import { AUTH_SUCCESS, decodeAuth, TOKEN_METHOD } from "./packets/auth.ts";
 import type { ConnectPacket } from "./packets/connect.ts";
 import { protocolError } from "./packets/field-reader.ts";
@@ -21,17 +19,12 @@ interface RenewingClient extends SubscribingClient {
 }
 
 /** Throws `PacketRefused` if CONNECT names an Authentication Method that cannot be used (MQTT-4.12.0-1). */
-export function assertKnownMethod({ broker }: ServerContext, { authMethod }: ConnectPacket): void {
+export function assertKnownMethod({ authMethod }: ConnectPacket): void {
   if (authMethod === null) return;
   if (authMethod !== TOKEN_METHOD)
     throw new PacketRefused(
       "bad_authentication_method",
       `the only authentication method is "${TOKEN_METHOD}"`,
-    );
-  if (broker.state.clusterVersion < SAFE_ACCESS_SINCE)
-    throw new PacketRefused(
-      "bad_authentication_method",
-      `renewing a token needs cluster version ${SAFE_ACCESS_SINCE}; until then, send it as the password`,
     );
 }
 

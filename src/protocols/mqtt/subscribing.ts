@@ -8,7 +8,6 @@ import { denialReason, NOT_A_WORKER, subscriptionDenialReason } from "../../base
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { UserAccount } from "../../services/security/usage.ts";
-import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { SubscriptionOptions } from "../../state-machine/command.ts";
 import { type CommandResult, LATE } from "../../state-machine/effects.ts";
 import type { Draft, SubscribeCommand } from "../../state-machine/sessions/commands.ts";
@@ -153,7 +152,7 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   const sys = new SysPart();
   const codes = subscriptions.map((wanted, at): Reason => {
     if (wanted === null) return refused(client, request, "invalid_filter", "");
-    const isGroup = wanted.share !== "" && client.context.broker.state.clusterVersion >= STORED_GROUPS_SINCE;
+    const isGroup = wanted.share !== "";
     const { permissions } = client.access;
     const options = isGroup ? wanted : permissions.narrow(wanted);
     const { filter, share, qos } = options;

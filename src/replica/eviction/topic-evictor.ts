@@ -10,7 +10,6 @@
 import type { MemoryUse } from "../../base/limits/limits.ts";
 import type { Clock } from "../../base/runtime/clock.ts";
 import { topicPoolOf } from "../../base/topic-names/topic-pool.ts";
-import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { Command } from "../../state-machine/command.ts";
 import type { Failed } from "../../state-machine/effects.ts";
 import { newTopicCost } from "../../state-machine/footprint.ts";
@@ -18,7 +17,7 @@ import type { Machine, Topic } from "../../state-machine/machine.ts";
 import type { PageStore } from "../../store/message-store.ts";
 import type { Evictor, PendingEvictions, Resource, Shortage } from "../admission/pending-evictions.ts";
 import type { Done } from "../submitting/batch.ts";
-import { DAY_MS, findIdleTopics, isShortLived } from "./eviction-order.ts";
+import { DAY_MS } from "./eviction-order.ts";
 import { IdleList, type Need } from "./idle-list.ts";
 import { readLastWrites } from "./last-writes.ts";
 
@@ -76,29 +75,6 @@ export class TopicEvictor implements Evictor {
     for (const { of: resource } of near) await this.#listOf(resource).refresh(1);
   }
 
-  /**
-   * Near a limit, evicts short-lived topics that have been silent for a day, although nothing lacks room yet.
-   * A node of a release before 2.0 does not evict, and relies on the default age limit that it had to free those.
-   */
-  async evictDayOld(): Promise<void> {
-    const { machine, clock } = this.#options;
-    for (const shortage of this.#nearLimits()) {
-      const nowMs = clock.nowMs();
-      const { countMax } = needOf(shortage);
-      const search = findIdleTopics({
-        machine: machine(),
-        nowMs,
-        includes: (topic) => frees(topic, shortage.of) && nowMs - topic.writtenAtMs >= DAY_MS,
-        countMin: countMax,
-      });
-      let step = search.next();
-      for (; !step.done; step = search.next()) if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
-      if (this.#isStopped) return;
-      const listed = step.value.first.filter((it) => isShortLived(it) && !this.#options.evicting.has(it.id));
-      this.#evict(machine().evictableAmong(listed.slice(0, countMax)));
-    }
-  }
-
   stop(): void {
     this.#isStopped = true;
   }
@@ -147,16 +123,14 @@ export class TopicEvictor implements Evictor {
 
   /** Submits the eviction of `topics`. Returns the failure if that is rejected at once. */
   #evict(topics: readonly Topic[]): Failed | null {
-    const { machine, evicting, submit } = this.#options;
-    // Before cluster version 12, `end-topics` removes the topics. It checks only some of the protections, so
-    // it relies on the check that this process has just made.
-    const kind = machine().clusterVersion >= IDLE_TOPICS_SINCE ? "evict-topics" : "end-topics";
+    const { evicting, submit } = this.#options;
     let failure: Failed | null = null;
     for (let at = 0; at < topics.length && failure === null; at += EVICTED_AT_ONCE_MAX) {
       const part = topics.slice(at, at + EVICTED_AT_ONCE_MAX);
       for (const topic of part) evicting.count(topic, 1);
       let isInFlight = false;
-      submit({ kind, topics: part.map(({ id, newestPosition }) => ({ id, newestPosition })) }, (result) => {
+      const named = part.map(({ id, newestPosition }) => ({ id, newestPosition }));
+      submit({ kind: "evict-topics", topics: named }, (result) => {
         for (const topic of part) evicting.count(topic, -1);
         if (result.kind !== "failed") return;
         failure = result;

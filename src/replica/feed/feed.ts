@@ -262,7 +262,7 @@ export class Feed {
     if (clusterVersion < OLDEST_SERVING_VERSION)
       return [
         "member_unfit",
-        "the cluster accepts edges once every member runs a release that supports them: finish the upgrade",
+        `the cluster accepts edges from cluster version ${OLDEST_SERVING_VERSION}: finish the upgrade of its members`,
       ];
     if (replica.needsSnapshot || (status().isPaused && !this.isWorker)) return ["member_unfit", PAUSED];
     if (tagRenewal.isPending) return ["member_unfit", "the member is recovering from a crash"];

@@ -35,8 +35,8 @@ export interface ServingUpgraderOptions {
 export function oldVersionAdvice(clusterVersion: number): string {
   return (
     `This node's data is at cluster version ${clusterVersion}, and this release serves clients only from version ${OLDEST_SERVING_VERSION}. ` +
-    "Either stop all members and start them with this release, or first upgrade all of them to release 1.3.0 " +
-    "without --max-cluster-version; see docs/operations/upgrades.md"
+    "Either stop all members and edges and start them with this release, or first upgrade all of them to release 2.0.0 " +
+    'without --max-cluster-version; see "Upgrading from an older cluster version" in docs/operations/upgrades.md'
   );
 }
 

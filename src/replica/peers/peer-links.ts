@@ -1,7 +1,7 @@
 /**
  * Carries queries (`NodeQuery`) between members directly over their Raft connections, so that maintenance does
  * not depend on the monitoring that reaches edges too. The question and the response are the parameters of the
- * call, which is how release 1.3.0 sends these queries too.
+ * call.
  */
 import type { RaftNode } from "../../../cluster/node.ts";
 import type { CallParams } from "../../../cluster/transport/transport.ts";

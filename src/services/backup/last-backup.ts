@@ -41,7 +41,6 @@ const FUTURE_MS_MAX = 60_000;
 const SAME_FAILURE_MS = 10_000;
 /**
  * The contents of the file, and of both messages of an exchange. An `atMs` of 0 means that no backup is known.
- * Releases before 2.0 ignore `failure`.
  */
 const shape = z.object({
   atMs: z.number(),

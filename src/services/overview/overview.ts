@@ -9,9 +9,8 @@ import type { MemoryUse } from "../../base/limits/limits.ts";
 import { version } from "../../base/runtime/package.ts";
 import { isImportedTopic } from "../../base/topic-names/imported-topic.ts";
 import type { NodeStatus } from "../../replica/broker.ts";
-import { NEWEST_CLUSTER_VERSION, STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../state-machine/cluster-version.ts";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.ts";
-import type { Gate } from "../security/gate.ts";
 import {
   addedRates,
   type ClientRow,
@@ -41,7 +40,6 @@ import {
 import { schemaProblems } from "./health/schemas.ts";
 import { StalledConsumers } from "./health/stalled-consumers.ts";
 import { StoppedDelays } from "./health/stopped-delays.ts";
-import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.ts";
 import { MemberUrls } from "./members/member-urls.ts";
 import type { ViewsByMember } from "./members/member-views.ts";
 import { History, type HistorySources } from "./statistics/history.ts";
@@ -54,7 +52,6 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   /** Returns the URL on which this process listens for HTTP, or `undefined` until it does. */
   readonly url?: () => string | undefined;
-  readonly gate: Pick<Gate, "upgradeSteps" | "mayOutlive">;
   /** Asks all members for their views. Edges and workers lack it, and forward such requests to a member. */
   readonly memberViews?: () => Promise<ViewsByMember>;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
@@ -89,7 +86,6 @@ export class Overview {
   readonly #history: History;
   readonly #stoppedDelays: StoppedDelays;
   readonly #groupEndings: GroupEndings;
-  readonly #storedSteps: StoredSteps;
   readonly #urls = new MemberUrls();
 
   constructor(sources: OverviewSources) {
@@ -99,7 +95,6 @@ export class Overview {
     this.#history = new History(sources);
     this.#stoppedDelays = new StoppedDelays(sources.clock);
     this.#groupEndings = new GroupEndings(sources.machine);
-    this.#storedSteps = new StoredSteps({ ...sources, mayOutlive: (it) => sources.gate.mayOutlive(it) });
   }
 
   /**
@@ -198,9 +193,6 @@ export class Overview {
     const consumers = [...machine().consumers.all()];
     const sections = this.#sources.sections?.(mayRead) ?? [];
     const nowMs = machine().calendar.logTimeOf(clock.nowMs());
-    const steps = isAdmin
-      ? [...given.flatMap(([, it]) => it?.steps ?? []), ...(await this.#storedSteps.find())]
-      : [];
     const problems = [
       ...diagnosis.problems,
       ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
@@ -209,7 +201,6 @@ export class Overview {
       ...reports.flatMap((report) => report.problems),
       ...sections.flatMap((section) => section.problems),
       ...clusterVersionProblems(machine().clusterVersion, byNode),
-      ...upgradeProblems(machine().clusterVersion, steps),
       ...floodProblems(reports),
       ...sharedIds,
       ...slowProblems(
@@ -217,14 +208,13 @@ export class Overview {
       ),
       ...groupProblems([...machine().shares.byNumber.values()], groupLags, {
         nowMs,
-        isStored: machine().clusterVersion >= STORED_GROUPS_SINCE,
         endings: this.#groupEndings,
         mayName: mayRead,
       }),
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
       ...schemaProblems(machine().schemas.all(), nowMs, mayRead),
-      ...(isAdmin ? issuerProblems(machine().access, machine().clusterVersion) : []),
+      ...(isAdmin ? issuerProblems(machine().access) : []),
       ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
     ];
     const visible = distinct(problems)
@@ -283,7 +273,6 @@ export class Overview {
       problems: [...catchUpProblems(status), ...own],
       clients: [...new Set([...busiest, ...slowest, ...meters.slowed(ROWS)])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
-      steps: this.#sources.gate.upgradeSteps.missing().map(({ cause, command }) => ({ cause, command })),
     };
   }
 

@@ -32,18 +32,12 @@ export async function holdsRequest(parts: ReplyParts, identity: Identity, topic:
   return (await parts.requestHolders?.holdsRequest(identity, topic, catchUp)) ?? false;
 }
 
-/** Notes that a client needs a grant to reply. From cluster version 12, it throws `not_authorized`. */
-export function requireReplyGrant({ broker, gate }: ReplyParts, identity: Identity, clientId = ""): void {
+/** Returns the error for a client that needs a grant to reply. */
+export function replyGrantError(identity: Identity): JangadaError {
   const name = identity.user || ANONYMOUS;
   const command = `jangada grant ${name.startsWith("-") ? "-- " : ""}${quoted(name)} write '$reply/#'`;
-  const isMissing = (): boolean => {
-    const { access } = broker.state;
-    return (
-      access.subjectsOf(identity).length > 0 && !writesAnything(access.permissionsOf(identity, clientId))
-    );
-  };
-  gate.upgradeSteps.require(
-    { cause: `${name} replies to requests without any write grant`, command, isMissing },
+  return new JangadaError(
+    "not_authorized",
     `a client without any write grant may not reply, except to a request that it holds as a job; an administrator allows it with \`${command}\``,
   );
 }
@@ -66,7 +60,7 @@ export function submitReply(
     // The access rules may have changed while the jobs were read.
     if (!gate.admits(identity) || !gate.permissionsOf(identity, clientId).mayReply(command.topic))
       throw new JangadaError("not_authorized");
-    if (!isHeld) requireReplyGrant(parts, identity, clientId);
+    if (!isHeld) throw replyGrantError(identity);
     broker.submit(command, done, identity);
   };
   check().catch((error: unknown) =>

@@ -8,7 +8,6 @@ import type { Logger } from "../../base/runtime/logger.ts";
 import type { Metrics } from "../../base/runtime/metrics.ts";
 import { isPinsTopic } from "../../base/topic-names/topic-name.ts";
 import type { TopicEvictor } from "../../replica/eviction/topic-evictor.ts";
-import { IDLE_TOPICS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { Machine } from "../../state-machine/machine.ts";
 import type { TopicRef } from "../../state-machine/message.ts";
 import type { TopicStats } from "../../store/message-store.ts";
@@ -19,10 +18,8 @@ import { NAMED_MAX } from "./rule-keeper.ts";
 
 export interface TopicEvictionsOptions {
   readonly nodeId: string;
-  readonly machine: () => Pick<Machine, "clusterVersion" | "timeMs">;
-  readonly evictor: Pick<TopicEvictor, "prepare" | "evictDayOld">;
-  /** Returns whether `--retention-age` has its default, which was a day before release 2.0. */
-  readonly hasDefaultAge: () => boolean;
+  readonly machine: () => Pick<Machine, "timeMs">;
+  readonly evictor: Pick<TopicEvictor, "prepare">;
   /** A clock whose `nowMs` returns log time. */
   readonly clock: Clock;
   readonly logger: Logger;
@@ -123,11 +120,8 @@ export class TopicEvictions implements MemberService {
 
   async #checkLimits(): Promise<void> {
     if (this.#isBusy) return;
-    const { evictor, machine, hasDefaultAge } = this.#options;
     this.#isBusy = true;
-    await evictor.prepare();
-    // Below cluster version 12, some nodes may run a release that does not evict.
-    if (machine().clusterVersion < IDLE_TOPICS_SINCE && hasDefaultAge()) await evictor.evictDayOld();
+    await this.#options.evictor.prepare();
     this.#isBusy = false;
   }
 }

@@ -9,7 +9,6 @@ import type { AccessListener, NodeBroker } from "../../replica/broker.ts";
 import type { Authenticator, Credentials } from "./credentials.ts";
 import { describeRevocation } from "./revoke-tokens.ts";
 import { TokenObserver } from "./token-observer.ts";
-import { UpgradeSteps } from "./upgrade-steps.ts";
 import { UsageTracker } from "./usage.ts";
 
 export interface GateOptions {
@@ -35,7 +34,6 @@ const EXPIRY_LOOK_MS = 60_000;
 export class Gate {
   readonly authenticator: Authenticator;
   readonly usage: UsageTracker;
-  readonly upgradeSteps: UpgradeSteps;
   readonly #options: GateOptions;
   /**
    * Caches the permissions of clients that have no MQTT client id, such as HTTP clients. Their permissions
@@ -46,7 +44,6 @@ export class Gate {
   constructor(options: GateOptions) {
     this.#options = options;
     this.authenticator = options.authenticator;
-    this.upgradeSteps = new UpgradeSteps(() => options.broker.state.clusterVersion);
     const observer = new TokenObserver(options.broker, options.clock);
     this.authenticator.onToken?.((issuer, token) => observer.observe(issuer, token));
     this.usage = new UsageTracker(options.clock);

@@ -108,9 +108,7 @@ export function checkIssuer(given: unknown): IssuerSettings {
 }
 
 /**
- * Returns the stored form of an issuer's settings, in which `allowDelayed` is `forbidDelayed: false`. Release
- * 1.3.0 refuses the tokens of an issuer with an unknown field, but it accepts that value and never stores it.
- * So the allowance can be given during a rolling upgrade, before the rule that needs it begins.
+ * Returns the stored form of an issuer's settings, in which `allowDelayed` is `forbidDelayed: false`.
  */
 export function storedSettings({ allowDelayed, ...others }: IssuerSettings): string {
   return JSON.stringify(allowDelayed ? { ...others, forbidDelayed: false } : others);

@@ -10,18 +10,9 @@ export const NO_USERS =
   "clients must log in, and there is no user yet: run `jangada user add admin` on the node's machine, " +
   "or let every client in with --allow-anonymous (allowAnonymous: true in startBroker)";
 
-/**
- * Records that a client of an open node needs `command`, for `doctor`. Returns whether to refuse the client,
- * which is so from cluster version 12.
- */
-export function refusesUntil(gate: Gate, command: string, cause: string): boolean {
-  return gate.upgradeSteps.refuses({ command, cause, isMissing: () => gate.isOpen });
-}
-
 /** Returns whether to refuse a client that has come through a proxy. */
 export function refusesProxied(gate: Gate, allowAnonymous = false): boolean {
-  if (allowAnonymous || !gate.isOpen) return false;
-  return refusesUntil(gate, "jangada user add admin", "a proxy passes clients on to a node without users");
+  return !allowAnonymous && gate.isOpen;
 }
 
 /** Returns whether an anonymous client is refused only because the node did not start open. */

@@ -81,9 +81,8 @@ export class Tickets {
       { ...identity, groups, groupsAsOf, grants, issuer: identity.issuer || undefined, expiresAtMs },
       scope,
     ]);
-    // Release 1.3.0 would ignore `sinceMs`, so such a ticket gets a signature that it refuses.
-    const format = scope.sinceMs === undefined ? "ticket 1" : "ticket 2";
-    const value = TICKET_PREFIX + signed(format, Buffer.from(json).toString("base64url"), rules.key, digests);
+    const value =
+      TICKET_PREFIX + signed("ticket 1", Buffer.from(json).toString("base64url"), rules.key, digests);
     if (value.length <= authenticationLimits.ticketBytesMax) return { value, expiresAtMs };
     throw new JangadaError(
       "invalid_request",
@@ -98,6 +97,7 @@ export class Tickets {
    */
   read(value: string): Ticket {
     const [rest, { key }] = [value.slice(TICKET_PREFIX.length), this.#rules()];
+    // Release 2.0.0 signs a ticket that has `sinceMs` as "ticket 2".
     const parts = value.startsWith(TICKET_PREFIX)
       ? (verified("ticket 1", rest, key) ?? verified("ticket 2", rest, key))
       : null;

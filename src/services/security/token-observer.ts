@@ -5,7 +5,6 @@ import { authenticationLimits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../base/runtime/clock.ts";
 import type { NodeBroker } from "../../replica/broker.ts";
 import { LEAD_MS_MAX } from "../../state-machine/access/rules/token-observation.ts";
-import { CLOCK_LEADS_SINCE } from "../../state-machine/cluster-version.ts";
 
 /** How long a client waits for its token's lead to be stored. Without a leader, it must still be able to read. */
 const WAIT_MS = 1_000;
@@ -36,7 +35,6 @@ export class TokenObserver {
    * promise, so that a revocation on any node allows for every token that is in use.
    */
   observe(issuer: string, { iat, jti }: TokenFacts): Promise<void> | null {
-    if (this.#broker.state.clusterVersion < CLOCK_LEADS_SINCE) return null;
     void this.#report(issuer, { kind: jti === "" ? "no-id" : "id", leadMs: 0 });
     const leadMs = Math.min(Math.ceil(1_000 * iat - this.#clock.nowMs()), LEAD_MS_MAX);
     if (leadMs <= 0) return null;

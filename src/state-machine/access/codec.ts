@@ -45,7 +45,8 @@ import { OBSERVATION_KINDS, type Observation } from "../../base/access/token-obs
 import type { ByteReader } from "../../base/codec/byte-reader.ts";
 import type { ByteWriter } from "../../base/codec/byte-writer.ts";
 import type { CommandCodec } from "../../base/codec/command-codec.ts";
-import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../cluster-version.ts";
+import { REVOKED_CERTIFICATES_SINCE } from "../replay-rules.ts";
 import type {
   ChangeAccessCommand,
   CommandActor,
@@ -334,30 +335,7 @@ export function readTokenId(reader: ByteReader): string {
 export function sinceOfIdentity(identity: Identity | null | undefined): number {
   return identity && proofOf(identity) === "certificate-chain"
     ? REVOKED_CERTIFICATES_SINCE
-    : OLDEST_SERVING_VERSION;
-}
-
-/** The results of `replicableIdentity`. A batch writes an identity once only if its commands share the object. */
-const reducedIdentities = new WeakMap<Identity, Identity>();
-
-/**
- * Returns an identity as a cluster of this version can replicate it. Before version 12, that is without its
- * certificates. Only the client's own node then knows them.
- */
-export function replicableIdentity(identity: Identity, clusterVersion: number): Identity {
-  if (identity.certificates === undefined || clusterVersion >= REVOKED_CERTIFICATES_SINCE) return identity;
-  const known = reducedIdentities.get(identity);
-  if (known !== undefined) return known;
-  const { certificates: _certificates, ...rest } = identity;
-  const copy = {
-    ...rest,
-    // The groups of a cookie can change with the access rules.
-    get groups() {
-      return identity.groups;
-    },
-  };
-  reducedIdentities.set(identity, copy);
-  return copy;
+    : BASE_FORMAT_VERSION;
 }
 
 const ACTOR_KINDS = ["session", "login", "cookie"] as const;

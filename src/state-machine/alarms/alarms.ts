@@ -5,7 +5,6 @@
 
 import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.ts";
 import { filterMatches } from "../../base/topic-names/topic-name.ts";
-import { OWN_TIMES_SINCE, UNUSABLE_VALUES_SINCE } from "../cluster-version.ts";
 import type { StoredMessage } from "../message.ts";
 import { readingTimesOf } from "../reading-times.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
@@ -13,8 +12,10 @@ import type { StateRecord } from "../records/records.ts";
 import {
   LATE_READINGS_SINCE,
   MISSING_FIELDS_SINCE,
+  OWN_TIMES_SINCE,
   READING_TIMES_SINCE,
   RECENT_READINGS_SINCE,
+  UNUSABLE_VALUES_SINCE,
 } from "../replay-rules.ts";
 import { AlarmMemory, type MemoryHost } from "./alarm-memory.ts";
 import type { AlarmChange } from "./alarm-message.ts";

@@ -22,9 +22,8 @@ import {
   isTopicFilter,
   isWildcard,
 } from "../../base/topic-names/topic-name.ts";
-import { UNUSABLE_VALUES_SINCE } from "../cluster-version.ts";
 import type { StoredMessage } from "../message.ts";
-import { NO_VALUE_WORDS_SINCE } from "../replay-rules.ts";
+import { NO_VALUE_WORDS_SINCE, UNUSABLE_VALUES_SINCE } from "../replay-rules.ts";
 import type { AlarmReading, AlarmSettings } from "./commands.ts";
 import { ALARM_LIMITS } from "./commands.ts";
 

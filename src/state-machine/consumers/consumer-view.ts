@@ -14,11 +14,11 @@ import {
   isConsumerName,
   isTopicFilter,
 } from "../../base/topic-names/topic-name.ts";
-import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.ts";
 import type { PositionRange } from "../dead-letters/dead-letters.ts";
 import type { SessionOwner } from "../effects.ts";
 import type { BacklogCursor } from "../holdings.ts";
 import type { QueueHistoryView } from "../queue-history.ts";
+import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../replay-rules.ts";
 import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.ts";
 import type { ConsumerSettings, JobSource } from "./commands.ts";
 import type { ConsumerPermissionsView } from "./consumer-permissions.ts";
@@ -325,18 +325,6 @@ export function mayPull(
     return access.subjectsOf(identity).some((subject) => subject === ADMINS || workers?.includes(subject));
   const permissions = user === "" ? own : access.privatePermissionsOf(identity);
   return filters.length > 0 && permissions.mayReadAll(filters, own.denied.read);
-}
-
-/** Returns whether a client may pull before cluster version 12, but from then on must be a named worker. */
-export function pullsOnlyAsReader(
-  access: AccessRules,
-  identity: Identity,
-  settings: ConsumerSettings,
-): boolean {
-  if (settings.workers?.length || mayPull({ access, clusterVersion: SAFE_ACCESS_SINCE }, identity, settings))
-    return false;
-  const { workers: _none, ...unnamed } = settings;
-  return mayPull({ access, clusterVersion: SAFE_ACCESS_SINCE - 1 }, identity, unnamed);
 }
 
 /**

@@ -7,13 +7,19 @@
 import { SortedSet } from "../../../common/sorted-set.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
-import { FULL_BACKLOGS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.ts";
 import { DueTimes } from "../due-times.ts";
 import type { EffectList, SessionOwner } from "../effects.ts";
 import type { BacklogCursor } from "../holdings.ts";
 import type { StoredMessage, TopicRef } from "../message.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
-import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../replay-rules.ts";
+import {
+  DROPS_SINCE,
+  FULL_BACKLOGS_SINCE,
+  LASTING_PROBES_SINCE,
+  SET_ASIDE_SINCE,
+  STORED_GROUPS_SINCE,
+  UNCONFIRMED_SINCE,
+} from "../replay-rules.ts";
 import type { FullBacklogs } from "../retention/full-backlogs.ts";
 import type { Topics } from "../topics/topics.ts";
 import { cursorsOf } from "./consumer-cursors.ts";

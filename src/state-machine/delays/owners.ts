@@ -11,7 +11,7 @@
 import { ADMINS, type Identity, LOCAL_IDENTITY } from "../../base/access/model.ts";
 import type { AccessRules } from "../../base/access/rules.ts";
 import type { CommandActor } from "../access/commands.ts";
-import { SAFE_ACCESS_SINCE } from "../cluster-version.ts";
+import { SAFE_ACCESS_SINCE } from "../replay-rules.ts";
 import type { DelayedView } from "./delay-view.ts";
 import type { DelayedPublishes, PendingPublish } from "./delays.ts";
 

@@ -7,7 +7,6 @@
 import { NO_PERMISSIONS } from "../../base/access/permissions.ts";
 import type { AccessRules } from "../../base/access/rules.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { STORED_GROUPS_SINCE } from "../cluster-version.ts";
 import { DueTimes } from "../due-times.ts";
 import type { EffectList } from "../effects.ts";
 import { COSTS } from "../footprint.ts";
@@ -19,6 +18,7 @@ import {
   DROPS_SINCE,
   FAIR_QUOTAS_SINCE,
   SHARED_WINDOWS_SINCE,
+  STORED_GROUPS_SINCE,
   UNCONFIRMED_SINCE,
 } from "../replay-rules.ts";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.ts";

@@ -11,7 +11,7 @@
 import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { builtCheckout, RELEASES } from "../../../load/lib/releases.ts";
+import { builtCheckout, LAST_RELEASE, RELEASES } from "../../../load/lib/releases.ts";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.ts";
@@ -48,7 +48,7 @@ beforeAll(async () => {
 });
 afterAll(() => removeDirectory(folder));
 
-/** Returns the package of an earlier release, such as 1.3.0. */
+/** Returns the package of an earlier release, such as 2.0.0. */
 async function releasedDeb(release: string): Promise<string> {
   if (env["RELEASED_DEBS"]) return join(env["RELEASED_DEBS"], `jangada_${release}_amd64.deb`);
   const checkout = join(folder, release);
@@ -451,22 +451,21 @@ describe("a machine that runs a release without a .deb, installed as its manual 
   });
 });
 
-describe("a machine with the .deb of 1.3.0", () => {
+describe("a machine with the .deb of the last release", () => {
   useMachine(systemdTree);
 
-  it("is upgraded and rolled back with max-cluster-version, with its data", async () => {
+  it("is upgraded and rolled back with its data", async () => {
     await type("mv jangada_*.deb new.deb");
-    cpSync(await releasedDeb("1.3.0"), join(machine.root, "root/old.deb"));
-    await type("echo 'max-cluster-version: 11' > setting");
-    await type("dpkg --install old.deb && cat setting >> /etc/jangada.yaml && jangada pub a before");
+    cpSync(await releasedDeb(LAST_RELEASE), join(machine.root, "root/old.deb"));
+    await type("dpkg --install old.deb && jangada pub a before");
     await type("dpkg --install new.deb && jangada pub a during");
     await type("dpkg --install old.deb");
-    expect(await type("jangada --version 2>&1")).toContain("1.3.0");
+    expect(await type("jangada --version 2>&1")).toContain(LAST_RELEASE);
     expect(await history("a")).toMatch(/before.*during/s);
   });
 
   it("is upgraded with no other step, and keeps its settings, messages and sessions", async () => {
-    await type("sed -i '/^max-cluster-version:/d' /etc/jangada.yaml && cp /etc/jangada.yaml kept.yaml");
+    await type("cp /etc/jangada.yaml kept.yaml");
     const password = await type("jangada user add admin");
     const mqtt = (program: string, ...options: string[]): Promise<string> =>
       machine.inNetwork(

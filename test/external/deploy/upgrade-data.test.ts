@@ -2,13 +2,15 @@
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { runCommand } from "../../../load/lib/commands.ts";
+import { BATCH_BODY } from "../../../load/lib/consumer-api.ts";
 import { builtFile } from "../../../load/lib/paths.ts";
-import { RELEASES } from "../../../load/lib/releases.ts";
+import { builtCheckout, programOf, RELEASES } from "../../../load/lib/releases.ts";
 import { startServer } from "../../../load/lib/server.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { testDirectory } from "../../support/cleanup.ts";
 import { OldCluster, positionOf, VERSIONS } from "./old-data/old-cluster.ts";
-import { SLOWLY } from "./old-data/site.ts";
+import { Site, SLOWLY } from "./old-data/site.ts";
 
 const CURRENT = builtFile("jangada.js");
 /** The lowest value of `--snapshot-log-bytes`. */
@@ -70,5 +72,33 @@ it.each([...VERSIONS.keys()])(
     const restored = await startServer({ dataDir, readyTimeoutMs: 120_000 });
     onTestFinished(async () => void (await restored.child.stop("SIGKILL")));
     await old.checkRestored(restored);
+  },
+);
+
+it.each([
+  ["1.3.0", "SIGTERM", []],
+  ["2.0.0", "SIGKILL", ["--max-cluster-version", "11"]],
+] as const)(
+  "a node of %s at cluster version 11 opens after %s, and delivers a shared subscription's long queue",
+  async (release, signal, flags) => {
+    const dataDir = join(testDirectory("queue"), "data");
+    const start = async (program: string, ...flags: string[]) => {
+      const server = await startServer({ dataDir, program, flags, readyTimeoutMs: SLOWLY.timeout });
+      onTestFinished(async () => void (await server.child.stop("SIGKILL")));
+      return { child: server.child, site: new Site(server, undefined) };
+    };
+    // At that version the whole queue is in memory, where this build keeps only a window of it.
+    const jobs = Array.from({ length: 2 * limits.sharedWindowMax }, (_, at) => String(at));
+    const old = await start(programOf(await builtCheckout(release)), ...flags);
+    const worker = await old.site.connect("worker");
+    await worker.subscribe("$share/workers/jobs");
+    await worker.disconnect();
+    for (let at = 0; at < jobs.length; at += 1_000)
+      await old.site.publish("jobs", jobs.slice(at, at + 1_000).join("\n"), "", BATCH_BODY);
+    await old.child.stop(signal);
+
+    const { site } = await start(CURRENT);
+    await site.publish("jobs", "new");
+    expect(await (await site.connect("worker")).take(jobs.length + 1)).toEqual([...jobs, "new"]);
   },
 );

@@ -144,12 +144,3 @@ test("revoking by id warns until the cluster has seen a token with an id", async
   expect(await verdict(node, await signed("ana"))).toBe("works");
   expect(await warningOf(node, { id: "abc" })).toBeNull();
 });
-
-test("at cluster version 11, tokens work and are revoked without observations", async () => {
-  const { node, admin } = await stage({ clusterVersionMax: 11 });
-  const token = await signedAhead(20, "ana", { jti: undefined });
-  expect(await verdict(node, token)).toBe("works");
-  expect(await warningOf(node, { id: "abc" })).toBeNull();
-  await admin.revoke({ user: "ana", issuerTime: Date.now() + 20_000 });
-  expect(await verdict(node, token)).toMatch(REVOKED);
-});

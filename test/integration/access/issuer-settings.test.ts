@@ -7,6 +7,7 @@ import { quoted } from "../../../common/format.ts";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.ts";
 import { collisionsOf } from "../../../src/services/security/issuer-collisions.ts";
 import { testDirectory } from "../../support/cleanup.ts";
+import { brokerOf } from "../../support/node-broker.ts";
 import { jangada } from "../cli/in-process.ts";
 import { started } from "../edges/stage.ts";
 import { bearer, closedHost, ISSUER } from "../http/access/closed-host.ts";
@@ -42,7 +43,7 @@ test("`issuer set` changes only the named settings, and keeps the keys", async (
   expect(await verdict(node, await signed("ana"))).toMatch(/^401/);
 });
 
-test("`allowDelayed` is stored with the fields that 1.3.0 knows, and `forbidDelayed: false` is not it", async () => {
+test("`allowDelayed` is stored as `forbidDelayed: false`, which a request cannot use to set it", async () => {
   const host = await closedHost();
   const mayOutlive = () => host.gate.mayOutlive({ ...ANONYMOUS_IDENTITY, by: "token", issuer: "idp" });
   await host.admin("PUT /access/issuers?name=idp", { ...ISSUER, forbidDelayed: false });
@@ -137,18 +138,18 @@ test("for every three short prefixes, exactly the issuers that overlap with anot
   }
 });
 
-test("issuers that collide are accepted before cluster version 12, and `doctor` names the commands", async () => {
-  const node = await started({ clusterVersionMax: 11 });
-  const admin = await openShop(node, { allowDelayed: true });
-  expect((await admin.trust({}, "other")).warnings).toEqual([expect.stringContaining("--user-prefix")]);
+test("`doctor` names the commands for stored issuers that collide", async () => {
+  const node = await started();
+  const admin = await openShop(node);
+  // The routes refuse such an issuer, so it is stored directly.
+  const broker = await brokerOf(() => admin.trust({ allowDelayed: true }));
+  const changes = [{ ...broker.state.access.issuer("shop")!, op: "set-issuer", name: "other" }] as const;
+  await new Promise((done) => broker.submit({ kind: "change-access", changes }, done));
   const doctor = async () =>
     (await jangada(`doctor --url ${node.url}`, { JANGADA_DATA_DIR: node.dataDir })).out;
   expect(await doctor()).toMatch(
     /users_collide: .*a token of other can name a user of shop.*issuer set other --shared-users/,
   );
-  const shared = await admin.attempt("PATCH /access/issuers?name=other", { sharedUsers: true });
-  expect(shared.outcome).toBe("upgrade_pending");
-  await admin.call("PATCH /access/issuers?name=other", { userPrefix: "o-" });
-  await admin.call("PATCH /access/issuers?name=shop", { userPrefix: "s-" });
+  await admin.call("PATCH /access/issuers?name=other", { sharedUsers: true });
   await expect.poll(doctor, { timeout: 10_000 }).not.toContain("users_collide");
 }, 30_000);

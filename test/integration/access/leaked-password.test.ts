@@ -66,30 +66,27 @@ test("a blocked user's session does not deliver what was denied to it meanwhile"
   await expect.poll(() => received).toEqual(["public"]);
 });
 
-test.each([12, 11])(
-  "at cluster version %i, --leaked stops what the thief has set up, and keeps the user's orders",
-  async (clusterVersionMax) => {
-    const { node, admin, run, password, connect, resume } = await stage({ clusterVersionMax });
-    const asThief = (line: string) => ask(node.url, line, basic("shop", password), {});
-    const will = { topic: "door", payload: Buffer.from("will"), qos: 1, retain: false } as const;
-    const thief = await connect({ password, clientId: "thief", will });
-    await asThief("POST /topic/messages?topic=door&every=1h&key=hourly");
-    await asThief("POST /topic/messages?topic=door&delay=1h&key=once");
-    await admin.call("POST /topic/messages?topic=door&delay=1h&key=mine", {});
-    await run("pub orders before");
-    const { out, notes } = await run("user passwd shop --leaked");
-    await run("pub orders after");
-    expect(notes).toContain("cancelled the schedule hourly of door");
-    expect(notes).toContain("cancelled the delayed message once of door");
-    expect(notes).toContain("these sessions keep their messages: shop, thief");
-    expect((await admin.call("GET /delayed")).delayed).toMatchObject([{ key: "mine" }]);
-    expect((await asThief("POST /topic/messages?topic=door")).status).toBe(401);
-    await expect.poll(() => thief.connected).toBe(false);
-    const received = await resume(out.trim());
-    await expect.poll(() => received).toEqual(["before", "after"]);
-    expect(await admin.payloadsIn("door")).toEqual([]);
-  },
-);
+test("--leaked stops what the thief has set up, and keeps the user's orders", async () => {
+  const { node, admin, run, password, connect, resume } = await stage();
+  const asThief = (line: string) => ask(node.url, line, basic("shop", password), {});
+  const will = { topic: "door", payload: Buffer.from("will"), qos: 1, retain: false } as const;
+  const thief = await connect({ password, clientId: "thief", will });
+  await asThief("POST /topic/messages?topic=door&every=1h&key=hourly");
+  await asThief("POST /topic/messages?topic=door&delay=1h&key=once");
+  await admin.call("POST /topic/messages?topic=door&delay=1h&key=mine", {});
+  await run("pub orders before");
+  const { out, notes } = await run("user passwd shop --leaked");
+  await run("pub orders after");
+  expect(notes).toContain("cancelled the schedule hourly of door");
+  expect(notes).toContain("cancelled the delayed message once of door");
+  expect(notes).toContain("these sessions keep their messages: shop, thief");
+  expect((await admin.call("GET /delayed")).delayed).toMatchObject([{ key: "mine" }]);
+  expect((await asThief("POST /topic/messages?topic=door")).status).toBe(401);
+  await expect.poll(() => thief.connected).toBe(false);
+  const received = await resume(out.trim());
+  await expect.poll(() => received).toEqual(["before", "after"]);
+  expect(await admin.payloadsIn("door")).toEqual([]);
+});
 
 test("an ordinary change of password keeps the user's schedules", async () => {
   const { node, admin, run, password } = await stage();

@@ -146,12 +146,6 @@ it("accepts any name, proxy and site once it has a user", async () => {
   expect(await statusOf(behindProxy, "GET /access", forwarded)).toBe(200);
 });
 
-it("refuses none of these requests before cluster version 12", async () => {
-  const node = await started({ ...settingsOf("--cors-origins=*"), clusterVersionMax: 11 });
-  for (const headers of [REBOUND, FORWARDED, { origin: "https://other.example" }])
-    expect(await statusOf(node, "GET /access", headers)).toBe(200);
-});
-
 function throughProxy(port: number): Socket {
   const socket = connect(port, "127.0.0.1");
   socket.write(PROXY_LINE);

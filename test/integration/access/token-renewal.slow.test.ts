@@ -160,10 +160,8 @@ test("a login service's token is renewed too", async () => {
   await expect(client.publishAsync("rooms/a", "hello", { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
 });
 
-test("an open node accepts any token, and one below cluster version 12 refuses the method", async () => {
+test("an open node accepts any token", async () => {
   expect(await renew(await connect(await started(), "any"), "other")).toBe("renewed");
-  const old = await started({ clusterVersionMax: 11 });
-  await expect(connect(old, "any")).rejects.toMatchObject({ code: 0x8c });
 });
 
 test("the manual's recipe for MQTT.js renews the token, and reconnects with the new one", async () => {

@@ -89,21 +89,25 @@ it("backup --keep deletes only its own cluster's dated backups and abandoned par
 
 it("backup --keep deletes no older backup when the download is truncated", async () => {
   const folder = testDirectory("backups");
-  await backUp(folder, (await nodeIn(testDirectory("data"))).url);
+  const node = await nodeIn(testDirectory("data"));
+  await backUp(folder, node.url);
+  const estimate = await (await fetch(`${node.url}/backup/estimate`)).text();
   const before = namesIn(folder);
   const whole = readFileSync(join(folder, before[0]!));
   let sent = whole.subarray(0, -1);
-  const old = await standIn(({ url }, response) =>
-    url === "/backup" ? response.end(sent) : problem(response, 404, "not_found", "no such route"),
-  );
-  expect(await backUp(folder, old.url)).toMatchObject({
+  const broken = await standIn(({ url }, response) => {
+    if (url === "/backup") return response.end(sent);
+    if (url !== "/backup/estimate") return problem(response, 404, "not_found", "no such route");
+    return response.setHeader("content-type", "application/json").end(estimate);
+  });
+  expect(await backUp(folder, broken.url)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("cut off"),
   });
   expect(namesIn(folder)).toEqual(before);
-  expect(old.seen.map(({ url }) => url)).toEqual(["/backup/estimate", "/backup", "/backup/failure"]);
+  expect(broken.seen.map(({ url }) => url)).toEqual(["/backup/estimate", "/backup", "/backup/failure"]);
   sent = whole;
-  expect(await backUp(folder, old.url)).toMatchObject({
+  expect(await backUp(folder, broken.url)).toMatchObject({
     code: 0,
     stderr: expect.stringContaining("not recorded"),
   });

@@ -1,4 +1,4 @@
-/** Tests the client against a node that ignores an option of a stream, as release 1.3.0 does with `watch`. */
+/** Tests the client against a node that ignores an option of a stream. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.ts";
 import { answer, type Deed, playNode, stream } from "./played-node.ts";

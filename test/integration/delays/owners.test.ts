@@ -98,15 +98,3 @@ test("anonymous clients count as one user", async () => {
   expect((await ask(node.url, `${CANCEL}&user=@anonymous`, {})).status).toBe(204);
   expect(usersIn(await admin.call("GET /delayed"))).toEqual(["backend"]);
 });
-
-test("at cluster version 11, keys are shared as in 1.3.0, and `user` still guards a cancellation", async () => {
-  const node = await started({ clusterVersionMax: 11 });
-  const admin = await openShop(node);
-  const [ana, bo] = [await userAt(node, "ana"), await userAt(node, "bo")];
-  for (const user of [ana, bo]) await user(`${PUBLISH}&delay=5m`, {});
-  expect((await ana("GET /delayed")).json.delayed).toMatchObject([{ user: null }]);
-  expect((await admin.attempt(`${CANCEL}&user=ana`)).status).toBe(404);
-  expect((await admin.attempt(`${CANCEL}&user=bo`)).status).toBe(204);
-  await bo(`${PUBLISH}&delay=5m`, {});
-  expect((await ana("DELETE /delayed/all?topic=%23")).json.messages).toBe(1);
-});

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.ts";
 import { answerTo, basic, NOT_AUTHORIZED, withFunction } from "../access/login-stage.ts";
-import { adminOf, bearer, openShop, signed } from "../access/revocation-stage.ts";
+import { bearer, openShop, signed } from "../access/revocation-stage.ts";
 import { jangada } from "../cli/in-process.ts";
 import { tokenOf } from "../clients/closed-node.ts";
 import { clientAt, edgeOf, secretFile, started } from "../edges/stage.ts";
@@ -135,27 +135,6 @@ test("a will is published when its token expires, also after a will delay", asyn
     .poll(() => admin.payloadsIn("rooms/gone"), { timeout: 15_000 })
     .toEqual(["after 0", "after 1"]);
 }, 30_000);
-
-test("a schedule from cluster version 11 keeps running at 12, when its token has expired", async () => {
-  const old = await started({ clusterVersionMax: 11 });
-  await openShop(old);
-  const token = bearer(await tokenOf("ana", 3));
-  expect((await ask(old.url, `${PUBLISH}&every=1s&key=k`, token, {})).status).toBe(201);
-  await old.stop();
-  const node = await started({ dataDir: old.dataDir });
-  const admin = adminOf(node);
-  const again = async () =>
-    (await ask(node.url, `${PUBLISH}&every=1s&key=k`, bearer(await signed("ana")), {})).status;
-  await expect.poll(again, { timeout: 15_000 }).toBe(403);
-  await admin.outwait("3s");
-  const { length } = await admin.payloadsIn("rooms/card");
-  await admin.outwait("2s");
-  expect((await admin.payloadsIn("rooms/card")).length).toBeGreaterThan(length);
-
-  await admin.trust({ allowDelayed: true });
-  expect(await again()).toBe(201);
-  expect((await admin.call("GET /delayed")).delayed).toHaveLength(1);
-}, 40_000);
 
 test("the client and the CLI publish with `event` and `end` although the issuer forbids delayed messages", async () => {
   const node = await started();

@@ -66,13 +66,12 @@ describe("the key for stream ids", () => {
     expect(await topicsUnderHash(broker)).toEqual([]);
   });
 
-  it("of release 1.3.0 stays in its topic at cluster version 11, and then moves with its ids intact", async () => {
+  it("that an earlier release has stored in an ordinary topic moves with its ids intact", async () => {
     const options = { dataDir: testDirectory("key"), allowAnonymous: true };
-    const old = await started({ ...options, maxClusterVersion: 11 });
+    const old = await started(options);
     await old.client.update(OLD_TOPIC, () => SECRET);
     const id = leave(await read(await streamsOf(old.client, SECRET)));
     await old.client.publish("t", "missed");
-    expect(await seenUpTo(await read(await streamsOf(old.client), id), "missed")).toEqual(["missed"]);
     expect(await topicsUnderHash(old)).toEqual([OLD_TOPIC, "t"]);
     await old.close();
     for (let run = 0; run < 2; run += 1) {
@@ -83,14 +82,6 @@ describe("the key for stream ids", () => {
     }
   });
 
-  it("that is created at cluster version 11 is one that release 1.3.0 can read", async () => {
-    const { client } = await started({ maxClusterVersion: 11 });
-    const id = leave(await read(await streamsOf(client)));
-    await client.publish("t", "missed");
-    const secret = (await client.retained(OLD_TOPIC))?.json() as string;
-    expect(await seenUpTo(await read(await streamsOf(client, secret), id), "missed")).toEqual(["missed"]);
-  });
-
   it("is the same for concurrent first requests at a member and an edge", async () => {
     const member = await started({ httpPort: 0 });
     const edge = await started({ httpPort: 0, edgeOf: member.url });
@@ -99,7 +90,7 @@ describe("the key for stream ids", () => {
     expect([...new Set(keys)]).toEqual([expect.stringMatching(/^{"key":"[\w-]{43}"}$/)]);
   });
 
-  it("needs the grants that it needed in release 1.3.0, and no client can replace it", async () => {
+  it("needs the grants on its former topic, and no client can replace it", async () => {
     const { client, url } = await started({});
     await client.users.set("root", { password: SECRET, groups: ["@admins"] });
     await client.users.set("app", { password: SECRET });

@@ -158,14 +158,3 @@ it("bad input is refused with the remedy", async () => {
     await expect(fleet.admin(`share ${line}`), line).rejects.toThrow(message);
   expect(await fleet.admin("share ls")).toBe("");
 });
-
-it("below cluster version 12, a group can be shown but not changed", async () => {
-  const fleet = await Fleet.start({ clusterVersionMax: 11 });
-  await fleet.offlineWorker("w");
-  const { shares } = fleet.client();
-  expect(await shares.get(GROUP)).toMatchObject({ offline: 1, permanent: false, dead: 0 });
-  for (const line of ["add", "rm", "redrive"]
-    .map((verb) => `${verb} ${QUOTED}`)
-    .concat(`seek ${QUOTED} 1h`, `discard ${QUOTED} --all`))
-    await expect(fleet.admin(`share ${line}`), line).rejects.toMatchObject({ code: "upgrade_pending" });
-});

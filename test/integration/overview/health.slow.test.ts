@@ -2,12 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { freePort } from "../../../load/lib/support.ts";
 import { examineNode } from "../../../src/cli/doctor/node-examination.ts";
 import { shapes } from "../../../src/services/overview/base/report.ts";
 import { Overview } from "../../../src/services/overview/overview.ts";
 import { Lags } from "../../../src/services/overview/statistics/lags.ts";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { TestNode } from "../../support/test-node.ts";
 import { run } from "../cli/support.ts";
@@ -91,18 +89,6 @@ it("without a leader, the metrics and the overview report the same problems, and
     1,
     expect.stringMatching(/^bad no_leader: .* other voters \(2, 3\) are down/m),
   ]);
-});
-
-it("--max-cluster-version is reported as holding back the cluster version, until the member restarts without it", async () => {
-  const first = await started({ peerPort: await freePort(), clusterVersionMax: NEWEST_CLUSTER_VERSION - 1 });
-  await soon(async () => expect(await countedAt(first)).toContain("warning cluster_version_held"));
-  const { code, stdout } = await run(["doctor", "--url", first.url]);
-  expect(String(stdout)).toMatch(/^hm {2}cluster_version_held: Node 1 holds .*--max-cluster-version/m);
-  expect(code).toBe(0);
-  await first.stop();
-  expect(await listedAt(await started({ dataDir: first.dataDir }))).not.toContain(
-    "warning cluster_version_held",
-  );
 });
 
 it("messages dropped at an edge are reported as a cluster problem by the members, and as a node problem by the edge", async () => {

@@ -5,7 +5,6 @@
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { MISHAPS, type Stage, strike } from "../idle-periods/mishaps.ts";
 import type { Life } from "../nodes/life.ts";
 import type { Chance } from "../world/chance.ts";
@@ -50,14 +49,8 @@ export class Fleet {
   }
 
   async raisesWhatIsPlanted(): Promise<void> {
-    const { setting, group } = this.#stage;
-    const { world, history } = setting;
+    const { world, history } = this.#stage.setting;
     if (world.violation !== null) return;
-    for (const node of group.members) node.upgrade();
-    await this.#until(
-      "the upgrade is complete",
-      () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION,
-    );
     await this.#allServe();
     for (const name of RULES) await this.#until(`${name} is set`, () => this.#operator.completes(name));
     this.#isPlanted = true;

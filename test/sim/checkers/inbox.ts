@@ -5,7 +5,6 @@
 import type { IPublishPacket } from "mqtt-packet";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import { PACKET_IDS } from "../../../src/protocols/mqtt/delivery/packet-id.ts";
-import { RECORDED_EXPIRING_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import type { Level } from "../clients/mqtt-client.ts";
 import type { Setting } from "../nodes/setting.ts";
 import { Interest } from "./interest.ts";
@@ -28,8 +27,6 @@ export class Inbox {
   /** The QoS 2 messages that wait for a PUBREL (MQTT 5.0, 4.3.3). It maps each packet identifier to the message's id. */
   readonly #incoming = new Map<number, string>();
   readonly #known = new Set<number>();
-  /** Whether the session began at a cluster version that sends no PUBREL in place of an expired message. */
-  #recordsExpiring = false;
 
   constructor(options: InboxOptions) {
     this.#options = options;
@@ -47,7 +44,6 @@ export class Inbox {
     this.interest = this.#newInterest();
     this.#incoming.clear();
     this.#known.clear();
-    this.#recordsExpiring = this.#options.setting.history.machine.clusterVersion >= RECORDED_EXPIRING_SINCE;
   }
 
   /** Checks and handles a PUBREL. */
@@ -64,9 +60,7 @@ export class Inbox {
     // The server normally uses a message's position as its packet identifier. If it could not, the identifier may belong to any message.
     const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
     return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
-      (fact) =>
-        (fact.expiresAtMs > 0 && !this.#recordsExpiring) ||
-        (fact.retain && ledger.retainedUntil(fact) < ledger.head),
+      (fact) => fact.retain && ledger.retainedUntil(fact) < ledger.head,
     );
   }
 

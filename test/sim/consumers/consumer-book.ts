@@ -32,7 +32,6 @@ export class ConsumerBook implements Moment {
   index = 0;
   timeMs = 0;
   version = 0;
-  withholds = false;
   readonly deletedTopics = new Set<number>();
   readonly deletedNames = new Map<string, number>();
   /** All models by consumer number, including deleted consumers, because a lagging node may still deliver for them. */
@@ -212,7 +211,6 @@ export class ConsumerBook implements Moment {
       this.version += 1;
       for (const model of this.#live.values()) this.#narrow(model);
     }
-    if (command.kind === "adopt-behaviour") this.withholds ||= command.clusterVersion >= 12;
     if (command.kind === "delete-topic")
       for (const model of this.#live.values())
         if (command.topic === `$dead/${model.name}`) model.discardLetters();
@@ -297,14 +295,9 @@ export class ConsumerBook implements Moment {
     }
   }
 
-  /** Returns whether the consumer must keep this topic's messages. From cluster version 12, it keeps all
-   * that match, except those that retention may remove. Before, only a consumer without any read permission keeps those
-   * that it may not read. */
+  /** Returns whether the consumer must keep this topic's messages. Retention may remove those that it may not read. */
   #keeps(model: ConsumerModel, topic: string): boolean {
-    const isOnlyTopic = model.settings.filters.every((filter) => filter === topic);
-    return (
-      model.matches(topic) && ((this.withholds ? !this.#mayTrim : isOnlyTopic) || this.mayRead(model, topic))
-    );
+    return model.matches(topic) && (!this.#mayTrim || this.mayRead(model, topic));
   }
 
   mayRead({ settings: { user } }: ConsumerModel, topic: string): boolean {
@@ -379,9 +372,7 @@ export class ConsumerBook implements Moment {
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
     model.noteDates();
-    const withheld = [...consumer.open].filter(
-      (job) => this.withholds && (job.isWithheld || consumer.isUnauthorized),
-    );
+    const withheld = [...consumer.open].filter((job) => job.isWithheld || consumer.isUnauthorized);
     model.noteWithheld(new Set(withheld.map(({ number }) => number)));
     const isAsked =
       model.owner !== null ||

@@ -1,6 +1,5 @@
 /** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
-import { SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import {
   type Command,
   type ConsumerSettings,
@@ -57,9 +56,8 @@ export class SimOperator {
   #add(life: Life, name: string): Command {
     const user = life.broker.state.access.isClosed ? this.#chance.pick(USERS) : "";
     const seek = this.#chance.pick([null, this.#position(life)]);
-    // From cluster version 12, the user that the workers sometimes pull as must be named.
-    const workers = life.broker.state.clusterVersion >= SAFE_ACCESS_SINCE && { workers: ["screen1"] };
-    const settings = { ...this.#settings(user), ...workers };
+    // The user that the workers sometimes pull as must be named.
+    const settings = { ...this.#settings(user), workers: ["screen1"] };
     const isBlamed = this.#chance.of(0.7);
     return putOf(
       { name, revision: 0, settings: isBlamed ? { ...settings, giveUpMs: GIVE_UP_MS } : settings },

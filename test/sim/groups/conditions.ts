@@ -1,5 +1,3 @@
-/** Builds the conditions for runs that are about one rule: a single group, and only the given troubles and scenarios. */
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { Conditions } from "../mutants/mutant.ts";
 import { DAY_MS } from "../profile.ts";
 import type { GroupPlan, Plan, WorkerPlan } from "./plan.ts";
@@ -47,7 +45,6 @@ export function oneGroup({
       },
       retentionAgeMs,
       hasEdges: false,
-      firstBuild: NEWEST_CLUSTER_VERSION,
       hasFullDisks: false,
     },
   };

@@ -77,16 +77,6 @@ export interface Plan {
   readonly splitsKeys: boolean;
 }
 
-/** The cluster version of release 1.3.0, and the troubles in which its groups lose nothing. */
-const BEFORE_UPGRADE = 11;
-const HARMLESS_BEFORE_UPGRADE: readonly Trouble[] = [
-  "poison",
-  "outages",
-  "broken worker",
-  "flaps",
-  "absences",
-];
-
 /** Few runs seek during the fault phase, because the order of a replay that begins at an unknown time cannot be checked. */
 const SEEKS_CHANCE = 0.12;
 
@@ -122,7 +112,6 @@ export function groupsProfile(chance: Chance): Partial<Profile> {
   const queueMax = chance.pick([2, 4, 12, 40, 1_000]);
   return {
     groups: {},
-    ...(chance.of(0.15) && { firstBuild: BEFORE_UPGRADE }),
     publishers: 1,
     subscribers: 0,
     clients: 0,
@@ -131,7 +120,6 @@ export function groupsProfile(chance: Chance): Partial<Profile> {
     workers: 0,
     hasDelays: false,
     hasUsers: false,
-    hasOldBuilds: false,
     hasFullDisks: chance.of(0.05),
     hasEdges: chance.of(0.15),
     edges: { apart: 1, workers: 1, strokeMs: 1_500, queueBytesMax: 2_000, recentBytesMax: 2_000 },
@@ -161,11 +149,9 @@ export function groupsProfile(chance: Chance): Partial<Profile> {
   };
 }
 
-/** With `isUpgraded`, the run begins on an old build, and so has only what loses no message there. */
-export function planOf(chance: Chance, isUpgraded: boolean): Plan {
+export function planOf(chance: Chance): Plan {
   const levels = (): number | null => chance.pick([null, null, 0, 2]);
-  const keptBy = (): GroupPlan["keptBy"] =>
-    isUpgraded ? "session" : chance.pick(["session", "operator", null] as const);
+  const keptBy = (): GroupPlan["keptBy"] => chance.pick(["session", "operator", null] as const);
   const first: GroupPlan = {
     share: "ingest",
     root: "fleet",
@@ -180,7 +166,7 @@ export function planOf(chance: Chance, isUpgraded: boolean): Plan {
     share: "audit",
     root: "fleet",
     levels: levels(),
-    ...(!isUpgraded && chance.of(0.4) ? { keptBy: "operator", namedUser: USERS[0] } : { keptBy: keptBy() }),
+    ...(chance.of(0.4) ? { keptBy: "operator", namedUser: USERS[0] } : { keptBy: keptBy() }),
   };
   const groups = [first, ...[second, third].filter(() => chance.of(0.35))] as const;
   const users = USERS.slice(0, chance.whole(1, USERS.length));
@@ -196,7 +182,7 @@ export function planOf(chance: Chance, isUpgraded: boolean): Plan {
         user: group.namedUser === undefined ? chance.pick(users) : USERS[at]!,
         groups: hasTwo ? [group, second] : [group],
         level,
-        isPersistent: keeps || (isUpgraded && qos === 2) || (group.keptBy !== null && chance.of(0.5)),
+        isPersistent: keeps || (group.keptBy !== null && chance.of(0.5)),
         qos: mayLose ? 0 : qos,
         receiveMax: level === 4 ? 65_535 : chance.pick([1, 2, 5, 20, 65_535]),
         workMs: chance.pick([0.2, 3, 15]),
@@ -208,9 +194,7 @@ export function planOf(chance: Chance, isUpgraded: boolean): Plan {
   );
   const share = chance.pick([0.2, 0.4, 0.8]);
   return {
-    troubles: (isUpgraded ? HARMLESS_BEFORE_UPGRADE : TROUBLES).filter((it) =>
-      chance.of(it === "seeks" ? SEEKS_CHANCE : share),
-    ),
+    troubles: TROUBLES.filter((it) => chance.of(it === "seeks" ? SEEKS_CHANCE : share)),
     scenarios: SCENARIOS.filter(() => chance.of(0.15)),
     groups,
     workers,

@@ -1,9 +1,3 @@
-/**
- * The workload of the mode `groups`. Devices publish, workers crash and permissions change during the fault phase.
- * Afterwards the groups must finish first what their workers may read, and then everything.
- */
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
-import type { Group } from "../nodes/group.ts";
 import type { Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
 import type { Chance } from "../world/chance.ts";
@@ -14,31 +8,25 @@ import { linked, nameOf, planOf } from "./plan.ts";
 import { SCENARIO_STEPS } from "./scenarios.ts";
 import { isTrickle, Stage, TRICKLE } from "./stage.ts";
 
-const UPGRADE_STEP_MS = 100;
-
 export class GroupWorkload {
   readonly #stage: Stage;
   readonly #administrator: Administrator;
   readonly #chance: Chance;
-  readonly #cluster: Group;
   #hasBegun = false;
 
   /** `nodes` returns the processes that currently accept clients. */
-  constructor(setting: Setting, cluster: Group, nodes: () => readonly Life[]) {
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
     const { world, profile } = setting;
-    const drawn = planOf(world.chance.stream("group plan"), profile.firstBuild !== undefined);
+    const drawn = planOf(world.chance.stream("group plan"));
     const plan = linked({ ...drawn, ...profile.groups });
     const doors = world.chance.stream("group doors");
     const door = (): Life | null => (nodes().length === 0 ? null : doors.pick(nodes()));
     const context = { setting, plan, seen: new Observations(), door };
     this.#chance = world.chance.stream("group troubles");
-    this.#cluster = cluster;
     this.#stage = new Stage(context);
     this.#administrator = new Administrator(context);
     world.tell("world", JSON.stringify(plan));
     this.#setUp();
-    if (profile.firstBuild !== undefined)
-      world.after(this.#chance.between(0, profile.hostileMs - 1_000), () => this.#upgrade());
   }
 
   /** Closes the connections to a dead process. */
@@ -52,13 +40,6 @@ export class GroupWorkload {
     const { plan, seen } = stage.context;
     for (const worker of stage.workers) worker.isFailing = false;
     await stage.until(() => (this.#hasBegun ? null : "liveness: the groups cannot be set up"));
-    const { history, profile } = stage.context.setting;
-    const newest = profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION;
-    // A node that was starting during the upgrade still runs the old build.
-    if (history.machine.clusterVersion < newest) for (const node of this.#cluster.members) void node.stop();
-    await stage.until(() =>
-      history.machine.clusterVersion === newest ? null : "liveness: the upgrade does not end",
-    );
     await this.#finishesWhatIsReadable();
     await stage.until(() => {
       const changes = this.#administrator.repairs;
@@ -102,13 +83,6 @@ export class GroupWorkload {
       done,
       () => setting.history.book.access.version > 0,
     );
-  }
-
-  /** Restarts the nodes with the newest build, one after another, while the groups have messages. */
-  #upgrade(): void {
-    const { world } = this.#stage;
-    for (const [at, node] of this.#cluster.nodes.entries())
-      world.after(at * UPGRADE_STEP_MS, () => node.upgrade());
   }
 
   #begin(): void {

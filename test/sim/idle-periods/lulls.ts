@@ -6,7 +6,6 @@
  * injected. Some clients move to another process, and the others wait until their own has recovered.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { SimScheduler } from "../delays/sim-scheduler.ts";
 import type { Life } from "../nodes/life.ts";
@@ -49,11 +48,6 @@ export class Lulls {
   async play(): Promise<void> {
     const { world, profile, strokes, history } = this.#setting;
     if (profile.lulls.count === 0 || world.violation !== null) return;
-    for (const node of this.#stage.group.members) node.upgrade();
-    await this.#until(
-      "the upgrade is complete",
-      () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION,
-    );
     await this.#allServe();
     for (let number = 1; number <= profile.lulls.count && world.violation === null; number += 1) {
       const luck = strokes.next("q");

@@ -11,7 +11,6 @@ export function withAlarms(more: Partial<Profile> = {}): Conditions {
     { count: 0 },
     {
       alarmWaitMs: 1_000,
-      hasOldBuilds: false,
       tabs: 0,
       movers: 0,
       writers: 0,

@@ -2,7 +2,7 @@
 import { type Conditions, edit, type Mutant, SHARE_MEMBERS, withEdges } from "./mutant.ts";
 
 const SHARES = "src/state-machine/shared-subscriptions";
-const WORKERS = { members: 4, ordersShare: true, hasOldBuilds: false } as const;
+const WORKERS = { members: 4, ordersShare: true } as const;
 
 /** In these runs, most clients are workers of one ordered shared subscription. */
 export const ORDERED_WORKERS: Conditions = { profile: { ...SHARE_MEMBERS.profile, ...WORKERS } };

@@ -113,7 +113,6 @@ export function bridging(more: Partial<Profile> = {}): Conditions {
 export function withRules(more: Partial<Profile>): Conditions {
   return publishersAlone({
     hasRules: true,
-    hasOldBuilds: false,
     topicRetention: false,
     retentionAgeMs: DAY_MS,
     retentionBytes: PLENTY,

@@ -550,17 +550,6 @@ const UPKEEP: readonly Mutant[] = [
     shows: /without its messages|has lost/,
   },
   {
-    name: "upkeep: a behaviour is adopted though a member does not know it",
-    rule: "ARCHITECTURE: what all nodes decide alike changes for all at one entry",
-    nodes: 3,
-    edits: edit(
-      "cluster/cluster-versions.ts",
-      "return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));",
-      "return this.limit;",
-    ),
-    shows: /knows behaviour 11, the group works by \d/,
-  },
-  {
     name: "upkeep: a topic ends though something was published since the leader looked",
     rule: "ARCHITECTURE: a topic ends when nothing of it is left",
     nodes: 3,

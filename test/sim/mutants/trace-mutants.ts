@@ -9,7 +9,7 @@ const RECEIVED = /which has received it|receives it afterwards/;
 /** Returns the conditions for runs with traces. A short `topicEmptyMs` speeds up the switch to the newest cluster version. */
 function tracing(more: Partial<Profile>): Conditions {
   const others = { subscribers: 0, clients: 0, roamers: 0, members: 0, workers: 0, hasDelays: false };
-  const pace = { hostileMs: 3_000, strokeMs: 400, topicEmptyMs: 20, hasOldBuilds: false };
+  const pace = { hostileMs: 3_000, strokeMs: 400, topicEmptyMs: 20 };
   return { profile: { ...others, ...pace, publishers: 2, hasTraces: true, ...more } };
 }
 

@@ -7,7 +7,6 @@ export const TRANSACTING = consuming({
   hasTransactions: true,
   // The simulator sends JSON patches only in runs with browser tabs.
   tabs: 1,
-  hasOldBuilds: false,
   hostileMs: 3_000,
   ceilings: { jobsMax: 10_000, delayedMessagesMax: 8 },
 });

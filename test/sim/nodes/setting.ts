@@ -49,8 +49,6 @@ export interface Host {
   readonly random: Random;
   /** A number that increases each time the node starts. */
   readonly incarnation: number;
-  /** The newest cluster version that this build supports. */
-  readonly behaviour: number;
   /** Sends the join request to members until one accepts it. */
   readonly join: (member: NewMember) => Promise<JoinTicket>;
   /** Called at each named crash point. It may crash the process. */

@@ -3,10 +3,6 @@
 import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.ts";
 import type { Clock } from "../../../src/base/runtime/clock.ts";
 import type { ClusterControl, JoinTicket, NewMember } from "../../../src/replica/cluster-control.ts";
-import {
-  NEWEST_CLUSTER_VERSION,
-  OLDEST_SERVING_VERSION,
-} from "../../../src/state-machine/cluster-version.ts";
 import { seededRandom } from "../../support/seeded-random.ts";
 import { inspect } from "../checkers/inspect.ts";
 import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "../disks/file-stores.ts";
@@ -64,7 +60,6 @@ export class SimNode {
   readonly copies = new DirectoryCopies();
   readonly #options: SimNodeOptions;
   readonly #chance: Chance;
-  readonly #builds: Chance;
   readonly #space: SimSpace;
   #images: Images = emptyImages();
   #lastDisk: SimDisk | null = null;
@@ -79,8 +74,6 @@ export class SimNode {
   #sizeNote = "";
   #isBusy = false;
   #lives = 0;
-  /** The newest cluster version that the node's build supports. A restart may upgrade the build. */
-  #behaviour: number;
 
   constructor(options: SimNodeOptions) {
     this.id = options.id;
@@ -88,13 +81,8 @@ export class SimNode {
     this.#options = options;
     this.#ticket = options.assigned?.ticket ?? null;
     this.#chance = options.setting.world.chance.stream(`node ${options.id}`);
-    this.#builds = this.#chance.stream("builds");
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
-    const { hasOldBuilds } = options.setting.profile;
-    const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
-    this.#behaviour = isNew ? NEWEST_CLUSTER_VERSION : OLDEST_SERVING_VERSION;
-    if (options.arrival === "founds") this.#behaviour = options.setting.profile.firstBuild ?? this.#behaviour;
   }
 
   /** Whether the node is neither running, starting nor stopping. */
@@ -128,13 +116,6 @@ export class SimNode {
     history.time.wallIs(this.id, offsetMs);
     world.fault("wall clock jump");
     this.#tell(`its wall clock is wrong by ${offsetMs} ms`);
-  }
-
-  /** Stops a node with an old build, which then restarts with the newest. */
-  upgrade(): void {
-    if (this.#behaviour === NEWEST_CLUSTER_VERSION) return;
-    this.#behaviour = NEWEST_CLUSTER_VERSION;
-    void this.stop();
   }
 
   /** Crashes the node and replaces its disk with an empty one. */
@@ -344,7 +325,6 @@ export class SimNode {
     const disk = new SimDisk(this.#images, scope, wait, base);
     this.#lastDisk = disk;
     this.#lives += 1;
-    if (this.#lives > 1 && this.#builds.of(0.5)) this.#behaviour = NEWEST_CLUSTER_VERSION;
     const host: Host = {
       id: this.id,
       setting,
@@ -355,7 +335,6 @@ export class SimNode {
       arrival: this.arrival,
       random,
       incarnation: this.#lives,
-      behaviour: Math.min(this.#behaviour, profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION),
       join: (member) => join(member, this.#options.door, clock),
       onCrashPoint: (point) => this.#passed(point, scope),
       onExpelled: (code) => this.#expelled(life, code),

@@ -227,7 +227,6 @@ async function nothing(): Promise<void> {}
 const FOUNDER = {
   id: "1",
   arrival: "founds",
-  behaviour: NEWEST_CLUSTER_VERSION,
   directory: {
     root: "/",
     tag: tagOf("1", 0),

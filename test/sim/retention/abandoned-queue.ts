@@ -1,5 +1,3 @@
-/** Creates a consumer that no worker ever pulls from, so that its backlog grows until it refuses publishes. */
-import { FULL_BACKLOGS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import { putOf } from "../consumers/sim-operator.ts";
 import type { Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
@@ -20,9 +18,7 @@ const SETTINGS = {
 export function createAbandonedQueue({ world, profile, history }: Setting, door: () => Life | null): void {
   const attempt = (): void => {
     if (world.nowMs >= profile.hostileMs || history.losses.log.queueCursors.length > 0) return;
-    const life = door();
-    if (life !== null && life.broker.state.clusterVersion >= FULL_BACKLOGS_SINCE)
-      life.submit(putOf({ name: ABANDONED_QUEUE, revision: 0, settings: SETTINGS }, {}), () => undefined);
+    door()?.submit(putOf({ name: ABANDONED_QUEUE, revision: 0, settings: SETTINGS }, {}), () => undefined);
     world.after(RETRY_TICKS * profile.tickMs, attempt);
   };
   attempt();

@@ -6,7 +6,6 @@
  * In some runs, the clocks first resume from the time of the shutdown, as on a computer without a battery-backed clock.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
 import type { CommandResult } from "../../../src/state-machine/effects.ts";
 import type { Stage } from "../idle-periods/mishaps.ts";
@@ -68,9 +67,6 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
     });
   };
 
-  for (const node of group.members) node.upgrade();
-  const newest = setting.profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION;
-  await until("the upgrade is complete", () => history.machine.clusterVersion === newest);
   setClocks(0);
   await datesFollow(0);
   const delay = (key: string, delayMs: number): Promise<void> => {

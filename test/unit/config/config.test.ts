@@ -153,7 +153,7 @@ describe("configuration errors", () => {
     [
       "a cluster version at which no client is served",
       [["--max-cluster-version", String(OLDEST_SERVING_VERSION - 1)]],
-      `flag --max-cluster-version: must be a whole number from ${OLDEST_SERVING_VERSION} to 255 (for a cluster below version 11, remove the setting from all members, and see "Upgrading from before 1.3.0" in docs/operations/upgrades.md), not "10"`,
+      `flag --max-cluster-version: must be a whole number from ${OLDEST_SERVING_VERSION} to 255 (for a cluster below version 12, remove the setting from all members, and see "Upgrading from an older cluster version" in docs/operations/upgrades.md), not "11"`,
     ],
     [
       "a bad value in a variable",

@@ -11,7 +11,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   isLearner: ["true", true],
   autoReplace: ["true", true],
   electionTimeoutMs: ["3s", 3_000],
-  clusterVersionMax: ["11", 11],
+  clusterVersionMax: ["12", 12],
   peerHost: ["127.0.0.8", "127.0.0.8"],
   peerPort: ["7009", 7009],
   peerAdvertise: ["[::1]:7001", "[::1]:7001"],

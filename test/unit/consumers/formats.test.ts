@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.ts";
 import { Machine } from "../../../src/state-machine/machine.ts";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.ts";
@@ -116,5 +116,5 @@ it.each<Command>([
   { kind: "steer-job", consumer: 1, action: "discard", target: 7 },
 ])("a $kind command with version 7 fields is encoded and decoded", (command) => {
   const bytes = encodeEnvelope(envelopeOf(command));
-  expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([OLDEST_SERVING_VERSION, [command]]);
+  expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([BASE_FORMAT_VERSION, [command]]);
 });

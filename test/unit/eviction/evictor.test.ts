@@ -25,7 +25,6 @@ describe("a flood of topics that are used once", () => {
   it.each<[string, StageOptions, number]>([
     ["--max-topics", { topicsMax: 100 }, 1_500],
     ["--max-topics, among many topics", { topicsMax: 3_000 }, 9_000],
-    ["--max-topics, before cluster version 12", { topicsMax: 100, clusterVersion: 11 }, 1_500],
     ["its user's quota of topics", { topicsMax: 100, users: USERS }, 1_500],
     ["the memory limit", { limitBytes: MIB }, 2_000],
     ["its user's memory quota", { limitBytes: MIB, users: USERS }, 2_000],
@@ -42,7 +41,7 @@ describe("a flood of topics that are used once", () => {
     expect(stage.evicted.length).toBeGreaterThan(count / 2);
     expect(stage.evicted).toEqual(stage.evicted.map((_, n) => `jobs/${n}`));
     expect(stage.driver.machine.topics.size).toBeLessThanOrEqual(options.topicsMax ?? 1_000);
-    expect([...stage.kinds]).toEqual([options.clusterVersion === 11 ? "end-topics" : "evict-topics"]);
+    expect([...stage.kinds]).toEqual(["evict-topics"]);
   });
 
   it("loses its oldest topics first, also after their eviction has timed out", () => {
@@ -119,8 +118,8 @@ describe("nothing is evicted", () => {
     expect([stage.publish("more"), stage.evicted]).toEqual(["taken", ["jobs/0"]]);
   });
 
-  it("that has become protected since it was listed, even before cluster version 12", () => {
-    const stage = new Stage({ topicsMax: 3_000, clusterVersion: 11 });
+  it("that has become protected since it was listed", () => {
+    const stage = new Stage({ topicsMax: 3_000 });
     stage.flood("jobs", 3_001, { window: 50 });
     const next = `jobs/${stage.evicted.length}`;
     stage.driver.apply(setRule(next));
@@ -192,8 +191,8 @@ describe("with several users", () => {
 });
 
 describe("after a restart", () => {
-  it.each([11, 12])("the order is the same, at cluster version %i", async (clusterVersion) => {
-    const stage = new Stage({ topicsMax: 60, clusterVersion });
+  it("the order is the same", async () => {
+    const stage = new Stage({ topicsMax: 60 });
     stage.flood("t/1", 20);
     stage.wait(2 * HOUR_MS);
     stage.flood("t/1", 20);
@@ -208,18 +207,4 @@ describe("after a restart", () => {
       [3, 2, 1].flatMap((it) => Array.from({ length: 20 }, (_, n) => `t/${it}/${n}`)),
     );
   });
-});
-
-it("for nodes of earlier releases, short-lived topics are evicted near the limit once they are a day old", async () => {
-  const stage = new Stage({ topicsMax: 100, clusterVersion: 11 });
-  const evictDayOld = async (): Promise<number> => {
-    await stage.finish(stage.process.evictor.evictDayOld());
-    stage.commit();
-    return stage.driver.machine.topics.size;
-  };
-  stage.publish("meters/gas");
-  stage.flood("jobs", 94);
-  expect(await evictDayOld()).toBe(95);
-  stage.wait(DAY_MS);
-  expect([await evictDayOld(), await evictDayOld(), stage.has("meters/gas")]).toEqual([80, 80, true]);
 });

@@ -20,7 +20,6 @@ export const DAY_MS = 24 * HOUR_MS;
 export interface StageOptions extends Partial<Pick<MemoryWatchOptions, "limitBytes" | "peers">> {
   readonly topicsMax?: number;
   readonly users?: string[];
-  readonly clusterVersion?: number;
 }
 
 export class Stage {
@@ -38,10 +37,10 @@ export class Stage {
   #queue: { readonly command: Command; readonly done: Done }[] = [];
 
   constructor(options: StageOptions) {
-    const { users, clusterVersion = NEWEST_CLUSTER_VERSION } = options;
+    const { users } = options;
     this.#options = options;
-    this.driver = users === undefined ? new Driver() : withUsers({}, users, clusterVersion);
-    this.driver.apply({ kind: "adopt-behaviour", clusterVersion });
+    this.driver = users === undefined ? new Driver() : withUsers({}, users, NEWEST_CLUSTER_VERSION);
+    this.driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
     this.process = this.#start();
   }
 

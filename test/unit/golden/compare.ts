@@ -1,12 +1,12 @@
 /** Compares what this build writes with golden bytes, which may be in a format that it only reads. */
 import { expect } from "vitest";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.ts";
 
 /** Returns a golden envelope as this build writes it. Formats only extend each other, so just the version differs. */
 export function inCurrentFormat(envelope: Uint8Array | undefined): Buffer {
   const copy = Buffer.from(envelope!);
-  copy[0] = Math.max(copy[0]!, OLDEST_SERVING_VERSION);
+  copy[0] = Math.max(copy[0]!, BASE_FORMAT_VERSION);
   return copy;
 }
 

@@ -21,7 +21,7 @@ class Watched extends World {
   problems(mayName: (name: string) => boolean = () => true): OverviewProblem[] {
     const { shares, timeMs } = this.steady.machine;
     this.#endings.step();
-    const asked = { nowMs: timeMs, isStored: true, endings: this.#endings, mayName };
+    const asked = { nowMs: timeMs, endings: this.#endings, mayName };
     return [...groupProblems([...shares.byNumber.values()], new Map(), asked)];
   }
 

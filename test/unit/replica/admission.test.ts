@@ -8,10 +8,7 @@ import { Replica } from "../../../src/replica/applying/replica.ts";
 import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.ts";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.ts";
 import type { Done } from "../../../src/replica/submitting/batch.ts";
-import {
-  NEWEST_CLUSTER_VERSION,
-  OLDEST_SERVING_VERSION,
-} from "../../../src/state-machine/cluster-version.ts";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.ts";
 import type { CommandResult } from "../../../src/state-machine/effects.ts";
 import { Machine } from "../../../src/state-machine/machine.ts";
@@ -251,14 +248,11 @@ describe("two delayed messages with the same key in a transaction", () => {
     delayOf("a", "k"),
   ]);
 
-  it.each([OLDEST_SERVING_VERSION, NEWEST_CLUSTER_VERSION])(
-    "are rejected by admission control in cluster version %i",
-    (behaviour) => {
-      const { machine, submit } = node(behaviour);
-      expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
-      expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");
-    },
-  );
+  it("are rejected by admission control", () => {
+    const { machine, submit } = node();
+    expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
+    expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");
+  });
 
   it("are rejected by the state machine, except in cluster version 7", () => {
     expect(started({}, 7).result(twice).kind).toBe("published");

@@ -5,8 +5,9 @@ import { systemScheduler } from "../../../common/scheduler.ts";
 import { AccessEvents } from "../../../src/replica/client-events.ts";
 import { LocalBroker } from "../../../src/replica/local-broker.ts";
 import { topicsOf } from "../../../src/replica/topic-directory.ts";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../../src/state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
+import { SAFE_ACCESS_SINCE } from "../../../src/state-machine/replay-rules.ts";
 import { SegmentStore } from "../../../src/store/segment-store.ts";
 import { FilterSet } from "../../../src/topics/filter-set.ts";
 import { TopicBrokers } from "../../../src/topics/registry.ts";
@@ -37,7 +38,7 @@ class Home {
       recentBytesMax,
     });
     const { driver, store } = this;
-    driver.apply({ kind: "adopt-behaviour", clusterVersion: OLDEST_SERVING_VERSION });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: BASE_FORMAT_VERSION });
     this.broker = new LocalBroker({
       scheduler: systemScheduler,
       schemas: { revision: 0, checked: (command) => command },

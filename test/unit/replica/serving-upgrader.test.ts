@@ -29,14 +29,14 @@ function leaderOf(limits: readonly Limit[], machine = { clusterVersion: 7, strea
 const newCluster = () => ({ clusterVersion: 1, streamTag: "" });
 
 it.each<[string, Limit[], number[]]>([
-  ["all members are new", [12, 12, 12], [11]],
-  ["the others run 1.3.0", [12, 11, 11], [11]],
-  ["one voter is dead", [12, 12, null], [11]],
-  ["a learner is dead too", [12, 12, null, null], [11]],
+  ["all members are new", [12, 12, 12], [12]],
+  ["the others allow a later version", [12, 13, 13], [12]],
+  ["one voter is dead", [12, 12, null], [12]],
+  ["a learner is dead too", [12, 12, null, null], [12]],
   ["two voters are dead", [12, null, null], []],
   ["only a learner responds", [12, null, null, 12], []],
-  ["a voter is too old", [12, 12, 10], []],
-  ["a learner is too old", [12, 12, 12, 10], []],
+  ["a voter is too old", [12, 12, 11], []],
+  ["a learner is too old", [12, 12, 12, 11], []],
 ])("old data needs a majority and no member that is too old: %s", async (_, limits, adopted) => {
   const { upgrader, state } = leaderOf(limits);
   await upgrader.attempt();
@@ -47,9 +47,9 @@ it.each<[string, Limit[], number[]]>([
 
 it.each<[string, Limit[], number[]]>([
   ["all members are new", [12, 12, 12], [12]],
-  ["a member runs 1.3.0 or is held at its version", [12, 11, 12], [11]],
+  ["all members allow a later version", [14, 13, 14], [13]],
   ["a member is slow to respond", [12, 12, null], []],
-  ["a member is too old", [12, 12, 10], []],
+  ["a member is too old", [12, 12, 11], []],
 ])("a new cluster adopts the highest version of all its members: %s", async (_, limits, adopted) => {
   const { upgrader, state, logger } = leaderOf(limits, newCluster());
   await upgrader.attempt();
@@ -66,19 +66,19 @@ it("a node that loses its leadership while it asks the members proposes nothing"
 });
 
 it("the leader names the members that are too old once, and upgrades when they have stopped", async () => {
-  const limits: Limit[] = [12, 12, 10];
+  const limits: Limit[] = [12, 12, 11];
   const { upgrader, logger } = leaderOf(limits);
   await upgrader.attempt();
   await upgrader.attempt();
-  expect(logger.warn.mock.calls).toEqual([[{ members: ["3"] }, expect.stringContaining("version 11")]]);
-  expect(upgrader.advice).toMatch(/at cluster version 7.*stop all members.*release 1\.3\.0/);
+  expect(logger.warn.mock.calls).toEqual([[{ members: ["3"] }, expect.stringContaining("version 12")]]);
+  expect(upgrader.advice).toMatch(/at cluster version 7.*stop all members.*release 2\.0\.0/);
   limits[2] = null;
   await upgrader.attempt();
   expect(upgrader.advice).toBeNull();
 });
 
 it("a new cluster gets advice only if a member is too old", async () => {
-  const { upgrader } = leaderOf([12, 12, 10], newCluster());
+  const { upgrader } = leaderOf([12, 12, 11], newCluster());
   expect(upgrader.advice).toBeNull();
   await upgrader.attempt();
   expect(upgrader.advice).toContain("--max-cluster-version");

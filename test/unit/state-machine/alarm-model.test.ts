@@ -3,8 +3,8 @@
  * follows docs/devices/alarms.md, and shares no code with the product.
  */
 import { expect, it } from "vitest";
-import { OWN_TIMES_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
+import { OWN_TIMES_SINCE } from "../../../src/state-machine/replay-rules.ts";
 import { Chance } from "../../sim/world/chance.ts";
 import { sample } from "../../support/effort.ts";
 import { publishOf } from "../commands/arbitrary-command.ts";

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
 import { isTopicFilter } from "../../../src/base/topic-names/topic-name.ts";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { Command, ImportCommand } from "../../../src/state-machine/command.ts";
 import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.ts";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
@@ -39,7 +39,7 @@ it.each([
   [ERASE, "90020174"],
 ])("an import or erase command matches the expected bytes (case %#)", (command, hex) => {
   const bytes = Buffer.from(encodeEnvelope(envelopeOf(command)));
-  expect([bytes[0], bytes.toString("hex").slice(-hex.length)]).toEqual([OLDEST_SERVING_VERSION, hex]);
+  expect([bytes[0], bytes.toString("hex").slice(-hex.length)]).toEqual([BASE_FORMAT_VERSION, hex]);
   expect(decodeEnvelope(bytes).commands).toEqual([command]);
 });
 

@@ -2,7 +2,6 @@
 import { expect, it } from "vitest";
 import type { CertificateId, Identity } from "../../../src/base/access/model.ts";
 import { systemClock } from "../../../src/base/runtime/clock.ts";
-import { replicableIdentity } from "../../../src/state-machine/access/codec.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { FakeBroker } from "../../support/fake-broker.ts";
 import { plainGate } from "../../support/gate.ts";
@@ -76,13 +75,12 @@ it("repeating a revocation changes nothing, and one invalid entry stores none", 
   expect([access.revision, access.revocations.size]).toEqual([revision, 1]);
 });
 
-it("at cluster version 11, nothing about certificates is replicated", () => {
+it("at cluster version 11, certificates cannot be revoked", () => {
   const driver = driverAt(11);
   for (const command of [revoke(LEAF), RESTORE]) {
     expect(driver.machine.supports(command)).toBe(false);
     expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
   }
-  expect(replicableIdentity(DEVICE, 11)).toEqual(loginOf("dev", { by: "certificate", revision: 99 }));
 });
 
 it("an identity that does not know all its certificates is refused while any certificate is revoked", async () => {

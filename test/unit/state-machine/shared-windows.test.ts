@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.ts";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { SessionProgress } from "../../../src/state-machine/command.ts";
 import {
   decodeMember,
@@ -52,7 +52,7 @@ test("a progress report that includes a shared subscription member's capacity ma
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands };
   const bytes = Buffer.from(encodeEnvelope(envelope));
   expect([bytes[0], bytes.subarray(32).toString("hex")]).toEqual([
-    OLDEST_SERVING_VERSION,
+    BASE_FORMAT_VERSION,
     "3e01c101020500020708",
   ]);
   expect(decodeEnvelope(bytes)).toEqual(envelope);

@@ -4,13 +4,12 @@
  */
 import { hostname } from "node:os";
 import { isLoopback } from "../../../config/hosts.ts";
-import { shellWord } from "../../../services/overview/health/problems.ts";
 import type { Gate } from "../../../services/security/gate.ts";
-import { NO_PROXIES, refusesProxied, refusesUntil } from "../../../services/security/open-node.ts";
+import { NO_PROXIES, refusesProxied } from "../../../services/security/open-node.ts";
 import type { TransportOptions } from "../../listen/ports.ts";
 import type { MaybeProxied } from "../../listen/proxy-header.ts";
 import { type HttpProblem, problemOf } from "../problem.ts";
-import { HostNames, nameIn } from "../request/origins.ts";
+import { HostNames } from "../request/origins.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
 export interface ArrivalSettings extends Pick<TransportOptions, "tls"> {
@@ -69,11 +68,6 @@ export class ArrivalCheck {
     // The proxy comes first, because adding its name to `--http-hosts` would not be enough.
     if (isProxied(request) && refusesProxied(gate, this.#allowAnonymous)) return PROXIED;
     const { host = "" } = request.headers;
-    if (this.#names.has(host)) return null;
-    if (!this.#takesAnyNameIfClosed) return MISDIRECTED;
-    const command = `jangada serve --http-hosts=${shellWord(nameIn(host))}`;
-    const cause =
-      "a client calls a node without users by a public name, which is safe to allow only if it is yours";
-    return refusesUntil(gate, command, cause) ? MISDIRECTED : null;
+    return this.#names.has(host) ? null : MISDIRECTED;
   }
 }

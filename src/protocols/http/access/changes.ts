@@ -11,9 +11,8 @@ import {
   revokerOf,
   type User,
 } from "../../../base/access/model.ts";
-import { invalid, JangadaError } from "../../../base/errors.ts";
+import { invalid } from "../../../base/errors.ts";
 import { settingsOf } from "../../../services/security/issuers.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 
 /** The changes that carry out a request, and what its sender should know about them. */
 export interface Plan {
@@ -100,22 +99,8 @@ export function sortedGroups(groups: readonly string[]): string[] {
  */
 const DESCRIPTION_LENGTH_MAX = 1_000;
 
-/** Throws `upgrade_pending` while a member may run a release that lacks `features`, which is a plural noun. */
-export function assertSupported(clusterVersion: number, since: number, features: string): void {
-  if (clusterVersion >= since) return;
-  throw new JangadaError(
-    "upgrade_pending",
-    `${features} need cluster version ${since}, and the cluster is at ${clusterVersion}; upgrade every member and edge, and start the members without --max-cluster-version`,
-  );
-}
-
-/**
- * Throws `invalid_request` for the first change that is not valid, and `upgrade_pending` if the changes add an
- * issuer's setting before the cluster supports it.
- */
-export function assertApplicable(clusterVersion: number, changes: readonly AccessChange[]): void {
-  if (changes.some((one) => one.op === "set-issuer" && settingsOf(one).sharedUsers))
-    assertSupported(clusterVersion, SAFE_ACCESS_SINCE, "issuers with --shared-users");
+/** Throws `invalid_request` for the first change that is not valid. */
+export function assertApplicable(changes: readonly AccessChange[]): void {
   for (const change of changes) {
     const problem = problemOfChange(change);
     if (problem === null) continue;

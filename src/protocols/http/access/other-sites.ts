@@ -3,9 +3,6 @@
  * they may only publish and read messages.
  */
 import { JangadaError } from "../../../base/errors.ts";
-import { shellWord } from "../../../services/overview/health/problems.ts";
-import type { Gate } from "../../../services/security/gate.ts";
-import { refusesUntil } from "../../../services/security/open-node.ts";
 import type { Cors } from "../request/origins.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
@@ -21,7 +18,7 @@ const ONLY_MESSAGES =
 
 /** Returns the error for a page that may not use a route of an open node, or else `undefined`. */
 export function otherSiteError(
-  { cors, gate }: { readonly cors: Cors; readonly gate: Gate },
+  cors: Cors,
   { headers }: RequestHead,
   operationId = "",
 ): JangadaError | undefined {
@@ -29,9 +26,5 @@ export function otherSiteError(
   if (origin === undefined || FOR_ANY_SITE.has(operationId)) return undefined;
   // A page that is not allowed at all can neither write nor read a response.
   if (cors.takesCookies(headers) || cors.isForeignPage(headers)) return undefined;
-  const command =
-    origin === "null" ? "jangada user add admin" : `jangada serve --cors-origins=${shellWord(origin)}`;
-  const cause =
-    "a page of another site manages a node without users, which is safe to allow only if it is yours";
-  return refusesUntil(gate, command, cause) ? new JangadaError("forbidden", ONLY_MESSAGES) : undefined;
+  return new JangadaError("forbidden", ONLY_MESSAGES);
 }

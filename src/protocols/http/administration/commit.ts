@@ -32,7 +32,7 @@ export async function commitAccessChanges(
   // Yield to the event loop between the following steps, so that Raft heartbeats are not held up. With many
   // changes, each step blocks for tenths of a second.
   await systemScheduler.nextTurn();
-  assertApplicable(broker.state.clusterVersion, changes);
+  assertApplicable(changes);
   if (changes.length === 0) return { closed: false };
   audit.note(request, changes.map(describeAccessChange));
   await systemScheduler.nextTurn();

@@ -16,7 +16,6 @@ import type { AccessRules } from "../../../base/access/rules.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.ts";
 import type { Gate } from "../../../services/security/gate.ts";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { isNamedWorker, mayJoin } from "../../../state-machine/shared-subscriptions/admission.ts";
 import type { HttpContext } from "../context.ts";
 import { parseGroup } from "../shares/group-access.ts";
@@ -188,7 +187,7 @@ function decideForGroup(
   const ofFilter = decideForTopic(state, identity, { ...question, topic: filter }, remark);
   const permissions = state.access.permissionsOf(identity, question.clientId);
   const verdict = (allowed: boolean, reason: string): Explanation => ({ ...ofFilter, allowed, reason });
-  if (state.clusterVersion < STORED_GROUPS_SINCE || !mayJoin(permissions, filter, false))
+  if (!mayJoin(permissions, filter, false))
     return ofFilter.allowed
       ? ofFilter
       : verdict(false, `a worker must be able to read the whole filter, but ${ofFilter.reason}`);

@@ -9,18 +9,13 @@ import type { AccessChange, Issuer } from "../../../base/access/model.ts";
 import type { AccessRules } from "../../../base/access/rules.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import {
-  collisionCommands,
-  collisionsOf,
-  describeCollision,
-} from "../../../services/security/issuer-collisions.ts";
+import { collisionsOf, describeCollision } from "../../../services/security/issuer-collisions.ts";
 import {
   checkIssuer,
   type IssuerSettings,
   settingsOf,
   storedSettings,
 } from "../../../services/security/issuers.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { Plan } from "../access/changes.ts";
 
 type Given = Readonly<Record<string, unknown>>;
@@ -166,12 +161,9 @@ export function issuerAsChanged(rules: AccessRules, name: string, given: Given):
 
 /**
  * Throws `invalid_request` if a new issuer or a new prefix lets tokens name the users of another issuer or of
- * the login service. Before cluster version 12, which cannot store `sharedUsers`, it returns a warning instead.
+ * the login service.
  */
-export function checkCollisions(
-  { access, clusterVersion }: { readonly access: AccessRules; readonly clusterVersion: number },
-  changes: readonly AccessChange[],
-): string[] {
+export function assertNoCollision(access: AccessRules, changes: readonly AccessChange[]): void {
   const after = new Map(Array.from(access.issuers(), (issuer): [string, Issuer] => [issuer.name, issuer]));
   const renamed = new Set<string | null>();
   for (const change of changes) {
@@ -181,15 +173,12 @@ export function checkCollisions(
     const stored = storedIssuer(access, change.name);
     if (stored === undefined || stored.userPrefix !== settingsOf(change).userPrefix) renamed.add(change.name);
   }
-  if (renamed.size === 0) return [];
+  if (renamed.size === 0) return;
   const collision = collisionsOf(after.values(), access.usesLoginService).find(
     ({ issuer, other }) => renamed.has(issuer) || renamed.has(other),
   );
-  if (collision === undefined) return [];
-  const cause = describeCollision(collision);
-  if (clusterVersion < SAFE_ACCESS_SINCE)
-    return [`${cause}; to keep them apart: ${collisionCommands(collision)[0]}`];
+  if (collision === undefined) return;
   throw invalid(
-    `${cause}; give each issuer a --user-prefix (userPrefix) that does not begin with another's, or add --shared-users (sharedUsers) if the same name is the same user`,
+    `${describeCollision(collision)}; give each issuer a --user-prefix (userPrefix) that does not begin with another's, or add --shared-users (sharedUsers) if the same name is the same user`,
   );
 }

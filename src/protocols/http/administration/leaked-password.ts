@@ -8,7 +8,6 @@ import { formatCount, quoted } from "../../../../common/format.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import { ADMINS, type User } from "../../../base/access/model.ts";
 import { JangadaError } from "../../../base/errors.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.ts";
 import { quoteIfNeeded } from "../access/changes.ts";
 import { type HttpContext, submitted } from "../context.ts";
@@ -40,8 +39,7 @@ async function cancelDelayedOf(context: HttpContext, user: string): Promise<stri
   const cancel = async ({ topic, key, dueMs }: DelayedView): Promise<void> => {
     // A message that has been published meanwhile has no due time, and another may have its key.
     if (dueMs === 0) return;
-    const owner = state.clusterVersion >= SAFE_ACCESS_SINCE && { user };
-    await submitted(context, { kind: "cancel-delay", topic, key, ...owner }).catch((error: unknown) => {
+    await submitted(context, { kind: "cancel-delay", topic, key, user }).catch((error: unknown) => {
       if (!(error instanceof JangadaError && error.code === "delayed_not_found")) throw error;
     });
   };

@@ -6,7 +6,6 @@ import type { NodeBroker } from "../../../replica/broker.ts";
 import { currentTextOf, jsonValueOf } from "../../../state-machine/alarms/alarm-message.ts";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.ts";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.ts";
-import { UNUSABLE_VALUES_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { AlarmSettings } from "../../../state-machine/command.ts";
 import { refuseAmbiguous } from "../../duration-rules.ts";
 import { timestamp } from "../message/envelope.ts";
@@ -149,7 +148,6 @@ export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<
   list(unreadable, ({ isUnreadable }) => isUnreadable);
   list(waiting, ({ phase }) => phase === "waiting");
   const { calendar, clusterVersion } = broker.state;
-  const hasText = clusterVersion >= UNUSABLE_VALUES_SINCE;
   return {
     ...settingsJson(name, settings),
     mutedUntil: mutedUntilMs > broker.nowMs() ? calendar.dateOf(mutedUntilMs) : null,
@@ -160,7 +158,7 @@ export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<
       state: watch.phase,
       since: watch.phase === "normal" ? null : calendar.dateOf(watch.sinceMs),
       value: jsonValueOf(watch.unusable || watch.value),
-      ...(hasText && watch.phase === "raised" && { text: currentTextOf(watch, clusterVersion) }),
+      ...(watch.phase === "raised" && { text: currentTextOf(watch, clusterVersion) }),
       unreadable: watch.isUnreadable,
     })),
   };

@@ -1,16 +1,11 @@
 /** Finds the consumer that a request names, and decides whether the client may use it. */
 import * as z from "zod";
-import { ANONYMOUS, type Identity } from "../../../base/access/model.ts";
+import { quoted } from "../../../../common/format.ts";
+import type { Identity } from "../../../base/access/model.ts";
 import { JangadaError } from "../../../base/errors.ts";
 import { isConsumerName } from "../../../base/topic-names/topic-name.ts";
-import { workerCommand } from "../../../services/consumers/worker-steps.ts";
 import type { Gate } from "../../../services/security/gate.ts";
-import {
-  type Consumer,
-  mayPull,
-  permissionsOfUser,
-  pullsOnlyAsReader,
-} from "../../../state-machine/consumers/consumer-view.ts";
+import { type Consumer, mayPull, permissionsOfUser } from "../../../state-machine/consumers/consumer-view.ts";
 import { accessError, assertMet } from "../access/requirement.ts";
 import type { HttpContext } from "../context.ts";
 
@@ -40,28 +35,9 @@ function notAWorker(identity: Identity, name: string, action: string): JangadaEr
       `${message}; \`jangada consumer set ${name} --worker USER\` names its workers`,
     );
   }
-  const remedy = `there is no such consumer, or the client is neither its user (\`as\`) nor one of its workers, or a deny rule applies to all of its topics; an administrator can check that with \`jangada consumer show\`, and name the workers with \`${workerCommand(name, identity.user)}\``;
+  const worker = `--worker${identity.user.startsWith("-") ? "=" : " "}${quoted(identity.user)}`;
+  const remedy = `there is no such consumer, or the client is neither its user (\`as\`) nor one of its workers, or a deny rule applies to all of its topics; an administrator can check that with \`jangada consumer show\`, and name the workers with \`jangada consumer set ${name} ${worker}\``;
   return accessError(identity, refused, remedy);
-}
-
-/** Notes for `doctor` that a reader works on a consumer's jobs. From cluster version 12, it throws. */
-function requireWorkerStep(context: Context, identity: Identity, consumer: Consumer): void {
-  const { broker, consumers, gate } = context;
-  const { name, settings } = consumer;
-  if (settings.destination !== "" || !gate.admits(identity)) return;
-  if (!pullsOnlyAsReader(broker.state.access, identity, settings)) return;
-  const worker = identity.user || ANONYMOUS;
-  // Whoever is left out once the consumer has named workers was not meant to be one.
-  const isMissing = (): boolean => {
-    const now = consumers.byName(name)?.settings;
-    return now?.destination === "" && now.user !== worker && !now.workers?.length;
-  };
-  const step = {
-    cause: `${worker} pulls from the consumer ${name}`,
-    command: workerCommand(name, worker),
-    isMissing,
-  };
-  if (gate.upgradeSteps.refuses(step)) throw notAWorker(identity, name, "pull from");
 }
 
 /**
@@ -129,8 +105,6 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
  * `consumer_pushed` for a webhook or a bridge.
  */
 export function pulledConsumer(context: Context, identity: Identity, name: string): Consumer {
-  const found = context.consumers.byName(name);
-  if (found !== undefined) requireWorkerStep(context, identity, found);
   const consumer = consumerOfWorker(context, identity, name, "pull from");
   // Clients may not pull from a consumer that pushes its messages to a webhook or a bridge. If a client
   // acknowledged a message, the pushing node would wrongly conclude that its own delivery had succeeded.

@@ -7,7 +7,6 @@ import { readBridge } from "../../../services/consumers/bridge/bridge-settings.t
 import { CONSUMER_STATES } from "../../../services/overview/base/report.ts";
 import { stateOf } from "../../../services/overview/health/consumers.ts";
 import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { deniedAmong } from "../../../state-machine/consumers/consumer-permissions.ts";
 import {
   type Consumer,
@@ -174,10 +173,8 @@ export function consumerJson(
   const maySeeError =
     permissions.isAdmin ||
     (isOwn && pushed === null && deniedAmong(permissions, settings.filters).length === 0);
-  const { calendar, clusterVersion } = context.broker.state;
+  const { calendar } = context.broker.state;
   const { workers } = settings;
-  // Before cluster version 12, an empty list differs from none, because it keeps the readers out.
-  const hasWorkers = workers?.length !== 0 || clusterVersion < SAFE_ACCESS_SINCE;
   return {
     name,
     filters: settings.filters.filter(
@@ -186,7 +183,7 @@ export function consumerJson(
     to: pushed && (permissions.isAdmin ? pushed.to : HIDDEN),
     body: pushed?.body ?? "record",
     as: settings.user === "" ? null : settings.user,
-    ...(workers && hasWorkers && pushed === null && { workers: [...workers] }),
+    ...(workers !== undefined && workers.length > 0 && pushed === null && { workers: [...workers] }),
     order: settings.order,
     maxOpen: settings.maxOpen,
     ackWaitSeconds: settings.ackWaitMs / 1_000,

@@ -9,7 +9,6 @@ import type { AccessRules } from "../../../base/access/rules.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.ts";
-import { FULL_BACKLOGS_SINCE, SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { ConsumerSettings } from "../../../state-machine/command.ts";
 import {
   DEFAULT_RETRIES,
@@ -259,14 +258,6 @@ export function replacementWarnings(after: ConsumerSettings, given: Given): stri
   return warnings;
 }
 
-/**
- * From cluster version 12, gives an empty list of workers to a consumer that has none. `doctor` thus tells it from
- * an older consumer, whose readers may be its workers.
- */
-export function withWorkerList(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
-  return clusterVersion < SAFE_ACCESS_SINCE ? settings : { workers: [], ...settings };
-}
-
 /** Returns a consumer's settings after a PATCH, in which omitted fields keep their values from `before`. */
 export function patchConsumerSettings(
   name: string,
@@ -390,18 +381,6 @@ function destinationOf(before: string, given: Given): { destination: string; sec
   if (isSet(maxRate)) throw invalid("maxRate: it needs `to`, since workers pull at their own pace");
   if (body === "payload") throw invalid('body: "payload" needs `to`, since a pull always gives records');
   return { destination: "", secret: null };
-}
-
-/**
- * Throws `upgrade_pending` if the request uses a consumer setting that not all cluster members support yet. A
- * member of release 1.3.0 would silently ignore that setting.
- */
-export function assertSettingsSupported(clusterVersion: number, given: Given): void {
-  if (given.whenFull !== undefined && clusterVersion < FULL_BACKLOGS_SINCE)
-    throw new JangadaError(
-      "upgrade_pending",
-      `whenFull: it needs cluster version ${FULL_BACKLOGS_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
-    );
 }
 
 /**

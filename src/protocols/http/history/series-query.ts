@@ -101,8 +101,6 @@ export const seriesQuery = {
 
 export interface SeriesRequestOptions extends CounterOptions {
   readonly kind: SeriesKind;
-  /** Whether the response gets a `kind` field. Clients of release 1.3.0 require it for some parameters. */
-  readonly isNew: boolean;
   readonly hasSum: boolean;
   readonly holdMs: number;
   readonly step: SeriesStep | null;
@@ -133,7 +131,6 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
     ...{ kind, holdMs, hasSum: sum },
     meter: query.meter,
     maxIncrease: query.maxIncrease,
-    isNew: [query.kind, zone, time, query.where, query.sum, query.expired].some((it) => it !== undefined),
     step: query.step === undefined ? null : stepOf(query.step, zone !== undefined),
     local: new LocalTime(zone === undefined ? null : zoneNamed(zone)),
     selection: { conditions: where.map(conditionOf), time: timeOf(time), hasExpired: expired },

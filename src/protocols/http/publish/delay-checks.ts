@@ -1,7 +1,6 @@
 /** Checks a delayed publish that arrived over HTTP, alone or in a transaction, before it is submitted. */
 import type { Warn } from "../../../../common/units.ts";
 import type { Identity } from "../../../base/access/model.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { DelayCommand } from "../../../state-machine/command.ts";
 import { controlledWithKey } from "../../../state-machine/delays/owners.ts";
 import { assertWithinLifetime } from "../../delay-lifetime.ts";
@@ -18,7 +17,6 @@ export function checkDelayed(
   warn: Warn,
 ): void {
   assertWithinLifetime(gate, identity, command);
-  if (state.clusterVersion < SAFE_ACCESS_SINCE) return;
   const taken = controlledWithKey(state, identity, command).find(
     (waiting) => waiting.user !== identity.user && !waiting.hasNoOwner(),
   );

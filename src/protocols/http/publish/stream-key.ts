@@ -7,7 +7,6 @@ import * as z from "zod";
 import type { Identity } from "../../../base/access/model.ts";
 import { JangadaError } from "../../../base/errors.ts";
 import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { createMessage } from "../../../state-machine/message.ts";
 import { versionIn } from "../../version-rules.ts";
 import { assertMet } from "../access/requirement.ts";
@@ -55,19 +54,17 @@ const ignoring =
   };
 
 /**
- * Returns the key, and creates it if there is none. From cluster version 12, it moves the key of an older release
- * out of its ordinary topic, so that the event ids in browsers stay valid.
+ * Returns the key, and creates it if there is none. It moves a key that an earlier release has stored out of its
+ * ordinary topic, so that the event ids in browsers stay valid.
  */
 async function currentKey(context: HttpContext): Promise<string> {
   await context.cluster.readBarrier();
-  const isMoved = context.broker.state.clusterVersion >= SAFE_ACCESS_SINCE;
-  const topic = isMoved ? STREAM_KEY_TOPIC : OLD_STREAM_KEY_TOPIC;
   const old = keyIn(context, OLD_STREAM_KEY_TOPIC);
-  if (keyIn(context, topic) === undefined)
-    await store(context, topic, old ?? randomBytes(KEY_BYTES).toString("base64url"));
-  const key = keyIn(context, topic);
+  if (keyIn(context, STREAM_KEY_TOPIC) === undefined)
+    await store(context, STREAM_KEY_TOPIC, old ?? randomBytes(KEY_BYTES).toString("base64url"));
+  const key = keyIn(context, STREAM_KEY_TOPIC);
   if (key === undefined) throw new JangadaError("not_ready", "the key was removed just now; ask again");
-  if (isMoved && key === old)
+  if (key === old)
     await submitted(context, { kind: "delete-topic", topic: OLD_STREAM_KEY_TOPIC }).catch(
       ignoring("topic_not_found"),
     );

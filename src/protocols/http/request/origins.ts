@@ -193,7 +193,7 @@ const WEB_ORIGIN = /^https?:\/\/(.*)$/;
  * Extracts the normalized host name from a `Host` value: `[::1]:8080` becomes `::1`, and
  * `Broker.example.:8080` becomes `broker.example`.
  */
-export function nameIn(host: string): string {
+function nameIn(host: string): string {
   const name = host
     .replace(/:[\d*]*$/, "")
     .replace(/\.$/, "")

@@ -13,7 +13,7 @@ import { assertApplicable, describeAccessChange } from "../access/changes.ts";
 import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
 import { documentOf, documentSchema } from "../administration/document.ts";
 import { planOf } from "../administration/document-changes.ts";
-import { checkCollisions } from "../administration/issuer-changes.ts";
+import { assertNoCollision } from "../administration/issuer-changes.ts";
 import { assertNoLockout, forceFlag, lockoutBy } from "../administration/lockout.ts";
 import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.ts";
 import { endSessionsOfRemoved } from "../administration/user-removal.ts";
@@ -92,24 +92,20 @@ const documentRoutes: readonly Route[] = [
         })
         .meta({ id: "AccessChanges" }),
     },
-    errors: ["last_administrator", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["last_administrator", ...WRITE_ERRORS],
     async handle({ query: { dryRun, withHashes, force }, body, request }, context) {
       await systemScheduler.nextTurn();
       const { state } = context.broker;
       const { changes, warnings: ofPlan } = planOf(state.access, body, withHashes);
-      if (dryRun) assertApplicable(state.clusterVersion, changes);
+      if (dryRun) assertApplicable(changes);
       assertRulesCanMatch(state.access, changes);
-      const collisions = checkCollisions(state, changes);
+      assertNoCollision(state.access, changes);
       const lockout = dryRun ? await lockoutBy(context, request, changes) : undefined;
       await assertNoLockout(context, request, changes, force || dryRun);
       const committed = dryRun ? [] : changes;
       const { closed } = await commitAccessChanges(context, request, committed);
       await endSessionsOfRemoved(context, committed);
-      const warnings = warningsOf(state.access, changes, [
-        ...(lockout ? [lockout] : []),
-        ...ofPlan,
-        ...collisions,
-      ]);
+      const warnings = warningsOf(state.access, changes, [...(lockout ? [lockout] : []), ...ofPlan]);
       const response = { changes: changes.map(describeAccessChange), closed, ...warnings };
       if (!dryRun) return response;
       const users = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));

@@ -9,7 +9,6 @@ import { systemScheduler } from "../../../../common/scheduler.ts";
 import { ANONYMOUS, type Identity } from "../../../base/access/model.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.ts";
-import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.ts";
 import { controlledBy } from "../../../state-machine/delays/owners.ts";
 import { accessError, assertMet } from "../access/requirement.ts";
@@ -65,26 +64,18 @@ export function userNamed(name: string): string {
   return name === ANONYMOUS ? "" : name;
 }
 
-function assertMaySelectOthers({ gate, broker }: HttpContext, identity: Identity): void {
-  const permissions = gate.permissionsOf(identity);
-  const hasOwners = broker.state.clusterVersion >= SAFE_ACCESS_SINCE;
-  if (hasOwners ? permissions.isAdmin : permissions.mayRead("$SYS/#")) return;
-  const needed = hasOwners ? "a user in @admins" : "permission to read $SYS/#";
-  throw accessError(identity, "select the delayed messages of another user", `that needs ${needed}`);
+function assertMaySelectOthers({ gate }: HttpContext, identity: Identity): void {
+  if (gate.permissionsOf(identity).isAdmin) return;
+  throw accessError(identity, "select the delayed messages of another user", "that needs a user in @admins");
 }
 
 /** Cancels one user's delayed message. Rejects with `delayed_not_found` if the client controls no such message. */
-export async function cancelOfUser(
+export function cancelOfUser(
   context: HttpContext,
   identity: Identity,
   { topic, key, user }: Pick<DelayedView, "topic" | "key" | "user">,
 ): Promise<unknown> {
-  const { state } = context.broker;
-  if (state.clusterVersion >= SAFE_ACCESS_SINCE)
-    return submitted(context, { kind: "cancel-delay", topic, key, user }, identity);
-  // At an older cluster version, the command cannot name the user, but only one user can have the key.
-  if (state.delays.find(topic, key, user) === undefined) throw new JangadaError("delayed_not_found");
-  return submitted(context, { kind: "cancel-delay", topic, key }, identity);
+  return submitted(context, { kind: "cancel-delay", topic, key, user }, identity);
 }
 
 class Sum {

@@ -17,7 +17,6 @@ import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consu
 import { type ConsumerJson, consumerJson, consumerSchema, countWaiting } from "../consumers/consumer-json.ts";
 import {
   addressesOf,
-  assertSettingsSupported,
   assertUserPermissions,
   describeConsumerChange,
   millisecondsOf,
@@ -30,7 +29,6 @@ import {
   seconds,
   testDestination,
   testSchema,
-  withWorkerList,
 } from "../consumers/consumer-settings.ts";
 import { redriveFailure, searchOf } from "../consumers/job-search.ts";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.ts";
@@ -201,17 +199,9 @@ export const consumerRoutes: readonly Route[] = [
     otherResponses: [
       { status: 200, description: "The existing consumer was updated.", body: consumerSchema },
     ],
-    errors: [
-      "invalid_filter",
-      "invalid_cursor",
-      "consumer_exists",
-      "too_many_consumers",
-      "upgrade_pending",
-      ...CHANGE_ERRORS,
-    ],
+    errors: ["invalid_filter", "invalid_cursor", "consumer_exists", "too_many_consumers", ...CHANGE_ERRORS],
     async handle({ params: { name }, query, body, request, reply }, context) {
       const { audit, broker } = context;
-      assertSettingsSupported(broker.state.clusterVersion, body);
       const made = await change(context, request, name, async (before) => {
         if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
         const { settings, secret } = replaceConsumerSettings(name, before?.settings, body);
@@ -221,9 +211,7 @@ export const consumerRoutes: readonly Route[] = [
         const from = body.from ?? "latest";
         const seek = isNew ? await startPositionOf(context, reply.raw, settings.filters, "from", from) : null;
         const warnings = isNew ? [] : replacementWarnings(settings, body);
-        const isDecided = isNew || body.workers === null;
-        const decided = isDecided ? withWorkerList(broker.state.clusterVersion, settings) : settings;
-        return { settings: decided, secret, isNew, seek, warnings };
+        return { settings, secret, isNew, seek, warnings };
       });
       made.warnings.forEach(context.warnings.to(reply.raw));
       if (!made.isNew) reply.code(200);
@@ -243,10 +231,9 @@ export const consumerRoutes: readonly Route[] = [
     body: patchSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
     response: { status: 200, description: "The updated consumer.", body: consumerSchema },
-    errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
+    errors: ["invalid_filter", "invalid_cursor", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request, reply }, context) {
       const { audit, broker } = context;
-      assertSettingsSupported(broker.state.clusterVersion, body);
       const made = await change(context, request, name, async (before) => {
         const { settings, secret } = patchConsumerSettings(name, existing(before, name).settings, body);
         audit.note(request, describeConsumerChange(body, settings));
@@ -261,9 +248,7 @@ export const consumerRoutes: readonly Route[] = [
           body.seek === undefined
             ? null
             : await startPositionOf(context, reply.raw, settings.filters, "seek", body.seek);
-        const isDecided = body.workers === null;
-        const decided = isDecided ? withWorkerList(broker.state.clusterVersion, settings) : settings;
-        return { settings: decided, secret, seek, isPaused: body.paused ?? null };
+        return { settings, secret, seek, isPaused: body.paused ?? null };
       });
       return changed(context, request, name, made);
     },
@@ -340,10 +325,9 @@ export const consumerRoutes: readonly Route[] = [
         })
         .meta({ id: "WebhookTestResult" }),
     },
-    errors: ["consumer_not_found", "upgrade_pending", "no_leader"],
+    errors: ["consumer_not_found", "no_leader"],
     async handle({ params: { name }, query, body = {}, request }, context) {
       const { audit, broker } = context;
-      assertSettingsSupported(broker.state.clusterVersion, body);
       const saved = query.saved ? context.consumers.byName(name) : undefined;
       if (query.saved && body.to === undefined) existing(saved, name);
       const destination = testDestination(saved?.settings.destination ?? "", body);

@@ -201,7 +201,7 @@ export const delayedRoutes: readonly Route[] = [
         .describe("Cancels only this user's message; use @anonymous for unauthenticated clients."),
     },
     response: NO_CONTENT,
-    errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["invalid_topic", "not_authorized", "delayed_not_found", ...WRITE_ERRORS],
     async handle({ query: { topic, key, user }, request }, context) {
       if (!isTopicName(topic)) throw new JangadaError("invalid_topic");
       if (!isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);

@@ -29,20 +29,13 @@ import {
 import { redriveFailure, searchIn } from "../consumers/job-search.ts";
 import { type HttpContext, identityOf, submitAsAdmin } from "../context.ts";
 import { pageQuery } from "../request/query.ts";
-import {
-  assertGroupsSupported,
-  existingGroup,
-  findGroup,
-  groupNotFound,
-  groupQuery,
-  parseGroup,
-} from "../shares/group-access.ts";
+import { existingGroup, findGroup, groupNotFound, groupQuery, parseGroup } from "../shares/group-access.ts";
 import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type GroupCall = Pick<Call, "request" | "reply"> & { readonly query: { readonly group: string } };
 
 const READ_ERRORS = ["invalid_filter", "share_not_found", "no_leader"] as const;
-const ACT_ERRORS = ["invalid_filter", "share_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
+const ACT_ERRORS = ["invalid_filter", "share_not_found", ...WRITE_ERRORS] as const;
 
 const HOW_TO_LIST =
   "there is no such group, or the client may not read its topic under $dead/$share/, which `jangada share show` names";
@@ -60,7 +53,6 @@ function searchOf(context: HttpContext, { query, reply }: GroupCall): FailedJobS
 /** Like `searchOf`, for a request that changes the group. */
 function searchToChange(context: HttpContext, call: GroupCall): FailedJobSearch {
   context.audit.note(call.request, [`group ${JSON.stringify(call.query.group)}`]);
-  assertGroupsSupported(context);
   return searchOf(context, call);
 }
 

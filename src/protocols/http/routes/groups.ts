@@ -14,21 +14,14 @@ import { maySeeGroup } from "../access/readable-topics.ts";
 import { accessError } from "../access/requirement.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.ts";
-import {
-  assertGroupsSupported,
-  existingGroup,
-  findGroup,
-  type GroupName,
-  groupQuery,
-  parseGroup,
-} from "../shares/group-access.ts";
+import { existingGroup, findGroup, type GroupName, groupQuery, parseGroup } from "../shares/group-access.ts";
 import { groupDetailsSchema } from "../shares/group-json.ts";
 import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.ts";
 import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type Details = Json<typeof groupDetailsSchema>;
 
-const CHANGE_ERRORS = ["invalid_filter", "upgrade_pending", ...WRITE_ERRORS] as const;
+const CHANGE_ERRORS = ["invalid_filter", ...WRITE_ERRORS] as const;
 
 const workersSchema = z
   .array(
@@ -82,7 +75,6 @@ function begin(context: HttpContext, request: Call["request"], group: string, bo
     `group ${JSON.stringify(group)}`,
     ...Object.entries(body).map(([field, value]) => `${field} ${JSON.stringify(value)}`),
   ]);
-  assertGroupsSupported(context);
   return name;
 }
 

@@ -139,7 +139,7 @@ export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
       (request, reply, done) => {
         const hasTicket = isTicketAddress(request.raw);
         if (context.gate.isOpen && !hasTicket)
-          return done(otherSiteError(context, request.raw, route.config?.operation?.operationId));
+          return done(otherSiteError(context.cors, request.raw, route.config?.operation?.operationId));
         reply.raw.setHeader("Cache-Control", "no-store");
         // Do not yet authenticate a node that asks to join the cluster. It signs the request body with the
         // cluster secret, and that body has not been read.

@@ -5,7 +5,7 @@ import { invalid, JangadaError } from "../../../base/errors.ts";
 import type { Plan } from "../access/changes.ts";
 import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.ts";
 import { issuerRows } from "../administration/document.ts";
-import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../administration/issuer-changes.ts";
+import { assertNoCollision, issuerAsAdded, issuerAsChanged } from "../administration/issuer-changes.ts";
 import { assertNoLockout, forceFlag } from "../administration/lockout.ts";
 import { warningsOf } from "../administration/rule-checks.ts";
 import type { HttpContext } from "../context.ts";
@@ -110,10 +110,10 @@ async function commitIssuer(
   force: boolean,
 ): Promise<Json<typeof trustedIssuer>> {
   const { state } = context.broker;
-  const collisions = checkCollisions(state, changes);
+  assertNoCollision(state.access, changes);
   await assertNoLockout(context, request, changes, force);
   const { closed } = await commitAccessChanges(context, request, changes);
-  return { closed, ...warningsOf(state.access, changes, [...warnings, ...collisions]) };
+  return { closed, ...warningsOf(state.access, changes, warnings) };
 }
 
 export const issuerRoutes: readonly Route[] = [
@@ -163,7 +163,7 @@ export const issuerRoutes: readonly Route[] = [
       description: "The issuer is now trusted.",
       body: trustedIssuer,
     },
-    errors: ["last_administrator", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["last_administrator", ...WRITE_ERRORS],
     handle: ({ query, body, request }, context) =>
       commitIssuer(
         context,
@@ -183,7 +183,7 @@ export const issuerRoutes: readonly Route[] = [
     query: { name: issuerName, force: forceFlag },
     body: issuerChange,
     response: { status: 200, description: "The issuer has these settings now.", body: trustedIssuer },
-    errors: ["issuer_not_found", "last_administrator", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["issuer_not_found", "last_administrator", ...WRITE_ERRORS],
     handle({ query, body, request }, context) {
       if (Object.keys(body).length === 0) throw invalid("give at least one setting to change");
       return commitIssuer(

@@ -16,7 +16,6 @@ import {
   restoreCommandOf,
   revokeCommandOf,
 } from "../../../services/security/revoke-tokens.ts";
-import { CLOCK_LEADS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { SINCE_RULE, sinceOf } from "../../replay-rules.ts";
 import { quoteIfNeeded } from "../access/changes.ts";
 import { accessError, assertMet, HOW_TO_REVOKE } from "../access/requirement.ts";
@@ -112,7 +111,6 @@ function assertCanMatch({ broker }: HttpContext, named: NamedTokens): void {
 
 /** Throws if the issuer's tokens have no id, and warns if that is so for some of them, or is not known. */
 function assertHasIds({ broker }: HttpContext, issuer: string, warn: Warn): void {
-  if (broker.state.clusterVersion < CLOCK_LEADS_SINCE) return;
   const hasSeen = (kind: "id" | "no-id"): boolean =>
     broker.state.access.revocations.observations.largest(issuer, kind, broker.nowMs()) !== null;
   if (hasSeen("no-id") && !hasSeen("id"))

@@ -18,8 +18,7 @@ import {
   parseSerial,
   RANDOM_SERIAL_LENGTH,
 } from "../../../services/security/certificate-ids.ts";
-import { REVOKED_CERTIFICATES_SINCE } from "../../../state-machine/cluster-version.ts";
-import { assertSupported, quoteIfNeeded } from "../access/changes.ts";
+import { quoteIfNeeded } from "../access/changes.ts";
 import { type HttpContext, submitAsAdmin } from "../context.ts";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.ts";
@@ -64,10 +63,6 @@ function assertUnique({ issuer, serial }: CertificateId): void {
 
 function describe({ issuer, serial }: CertificateId): string {
   return `certificate ${serial} from ${issuer === ANY_CA ? "any CA" : quoteIfNeeded(issuer)}`;
-}
-
-function assertRevocable({ broker }: HttpContext): void {
-  assertSupported(broker.state.clusterVersion, REVOKED_CERTIFICATES_SINCE, "certificate revocations");
 }
 
 /**
@@ -199,7 +194,7 @@ export const revokedCertificateRoutes: readonly Route[] = [
         })
         .meta({ id: "RevokedCertificateCounts" }),
     },
-    errors: ["revocations_full", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["revocations_full", ...WRITE_ERRORS],
     async handle({ body, request, reply }, context) {
       const { audit, broker, guard, warnings } = context;
       const ids = body.certificates.map(({ issuer, serial }) => certificateIdOf(issuer, serial));
@@ -211,7 +206,6 @@ export const revokedCertificateRoutes: readonly Route[] = [
         certificates.map((id) => `revoke ${describe(id)}`),
       );
       certificates.forEach(assertUnique);
-      assertRevocable(context);
       await guard.catchUp();
       const sessions = await countSessions(context, certificates);
       const { revocations } = broker.state.access;
@@ -238,11 +232,10 @@ export const revokedCertificateRoutes: readonly Route[] = [
       serial: serialSchema,
     },
     response: NO_CONTENT,
-    errors: ["revocation_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["revocation_not_found", ...WRITE_ERRORS],
     async handle({ query: { issuer, serial }, request }, context) {
       const named = certificateIdOf(issuer, serial);
       context.audit.note(request, [`restore ${describe(named)}`]);
-      assertRevocable(context);
       await context.guard.catchUp();
       for (const { by, issuer, key } of await revocationsOf(context, named))
         await submitAsAdmin(context, request, { kind: "restore-tokens", by, issuer, key });

@@ -91,13 +91,7 @@ const WITH_SCHEMA = {
   bodyBytesMax: ONE_BODY_BYTES_MAX,
   bodyEntries: () => entryLimit(BODY_OBJECTS_MAX, "so set fewer or smaller schemas at once"),
 } as const;
-const SET_ERRORS = [
-  "invalid_filter",
-  "invalid_schema",
-  "too_many_schemas",
-  "upgrade_pending",
-  ...WRITE_ERRORS,
-] as const;
+const SET_ERRORS = ["invalid_filter", "invalid_schema", "too_many_schemas", ...WRITE_ERRORS] as const;
 
 async function setSchemas(
   context: HttpContext,
@@ -222,7 +216,7 @@ export const schemaRoutes: readonly Route[] = [
     requires: "admin",
     query: { filter },
     response: NO_CONTENT,
-    errors: ["schema_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["schema_not_found", ...WRITE_ERRORS],
     async handle({ query: { filter }, request }, context) {
       context.audit.note(request, [`remove schema ${filter}`]);
       await submitAsAdmin(context, request, { kind: "change-schemas", set: [], remove: [filter] });

@@ -262,10 +262,10 @@ async function series(
   const found = await context.seriesTurns.run(call.user, reply.raw, () => lineOf(call, params.topic, path));
   if (found === null) throw new JangadaError("topic_not_found");
   const { stepMs, through, line } = found;
-  const { isNew, kind, meter, maxIncrease } = call.asked;
+  const { kind, meter, maxIncrease } = call.asked;
   const text = new ResponseText();
   if (type === CSV_TYPE) await addRows(text.add(csvHead(call, "")), call, "", line);
-  else text.addJson({ stepMs, kind: isNew ? kind : undefined, meter, maxIncrease, ...line });
+  else text.addJson({ stepMs, kind, meter, maxIncrease, ...line });
   if (type === CSV_TYPE) addDataWarnings(reply.raw, line.warnings ?? []);
   reply.type(`${type}; charset=utf-8`);
   reply.headers({ [POSITION_HEADER]: context.broker.eventId(through), [SKIPPED_HEADER]: line.skipped });

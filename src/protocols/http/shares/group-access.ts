@@ -3,9 +3,7 @@ import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
 import { nameOfGroup } from "../../../services/shares/group-status.ts";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
-import { assertSupported } from "../access/changes.ts";
 import type { HttpContext } from "../context.ts";
 
 type Context = Pick<HttpContext, "broker">;
@@ -47,9 +45,4 @@ export function existingGroup(context: Context, name: GroupName): SharedGroupVie
   const group = findGroup(context, name);
   if (group === undefined) throw groupNotFound(name);
   return group;
-}
-
-/** Throws `upgrade_pending` unless operators can change groups. */
-export function assertGroupsSupported({ broker }: Context): void {
-  assertSupported(broker.state.clusterVersion, STORED_GROUPS_SINCE, "changes to a shared subscription");
 }

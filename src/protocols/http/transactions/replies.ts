@@ -1,7 +1,7 @@
 /** Checks the replies in a transaction whose client may write nothing. */
 import type { Identity } from "../../../base/access/model.ts";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
-import { holdsRequest, requireReplyGrant } from "../../../services/requests/replies.ts";
+import { holdsRequest, replyGrantError } from "../../../services/requests/replies.ts";
 import { writesAnything } from "../../../state-machine/requests/repliers.ts";
 import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.ts";
 import type { HttpContext } from "../context.ts";
@@ -28,10 +28,7 @@ export async function withCheckedReplies(
       return job?.state !== "leased" || job.lease !== receipt.lease;
     };
     const lost = await retryAfterCatchUp(context, async () => jobs.find(isLost));
-    if (lost === undefined) {
-      requireReplyGrant(context, identity);
-      return parts;
-    }
+    if (lost === undefined) throw replyGrantError(identity);
     const unheld = { ...lost, receipt: { ...lost.receipt, consumer: 0 } };
     return {
       ...parts,

@@ -6,7 +6,6 @@
  * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
 import { append, dropFirst, EMPTY } from "../../../../common/lists.ts";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.ts";
 import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.ts";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.ts";
@@ -225,10 +224,9 @@ export class Reporter implements ProgressReporter {
     this.#delivery.pump();
   }
 
-  /** Makes a message a dead letter. Returns false unless it is from a shared subscription that has those. */
+  /** Makes a message a dead letter. Returns false unless it is from a shared subscription. */
   #setAside(source: number, position: number, reason: string): boolean {
-    if (source === LIVE || this.#options.context.broker.state.clusterVersion < STORED_GROUPS_SINCE)
-      return false;
+    if (source === LIVE) return false;
     const progress = this.progressOf(source);
     if (progress.isShared) progress.setAside({ position, reason });
     return progress.isShared;

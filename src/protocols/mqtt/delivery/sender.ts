@@ -8,7 +8,6 @@
  */
 import type { Permissions } from "../../../base/access/permissions.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { RECORDED_EXPIRING_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { OpenExchange } from "../../../state-machine/command.ts";
 import type { DropReason } from "../../../state-machine/drops.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";
@@ -170,21 +169,13 @@ export class Sender {
     return qos === 2 && (canExpire || progress?.source === LIVE) && this.exchanges.hasInflightTable;
   }
 
-  /**
-   * Whether the in-flight table lists every QoS 2 message with an expiry that an earlier connection has sent. A node
-   * of release 1.3.0 does not record the retained ones.
-   */
-  get #recordsExpiring(): boolean {
-    const { clusterVersion } = this.#options.context.broker.state;
-    return this.exchanges.hasInflightTable && clusterVersion >= RECORDED_EXPIRING_SINCE;
-  }
-
   #sendCopy(offer: DeliveryOffer, message: StoredMessage, match: Match): void {
     const { progress, position, again } = offer;
     const qos = deliveryQosOf(message, match);
     if (qos === 0 && progress?.dropsQos0(position) === true) return;
     const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
-    const mayBeHeld = again && qos === 2 && !this.#recordsExpiring;
+    // An in-flight table lists every QoS 2 message with an expiry that an earlier connection has sent.
+    const mayBeHeld = again && qos === 2 && !this.exchanges.hasInflightTable;
     const packet = this.outbox.encode(message, match, offer.isRetained, packetId, mayBeHeld);
     if (packet === null) {
       // Another copy of the message may be small enough.
@@ -251,7 +242,7 @@ export class Sender {
   ): void {
     if (progress === null || qos === 0) return;
     this.exchanges.reporter.dropped({ source: progress.source, position }, reason, isCertain);
-    const mayBeHeld = again && qos === 2 && !(reason === "expired" && this.#recordsExpiring);
+    const mayBeHeld = again && qos === 2 && !(reason === "expired" && this.exchanges.hasInflightTable);
     this.exchanges.skip(progress, position, mayBeHeld);
   }
 

@@ -6,7 +6,6 @@
  */
 import { limits } from "../../../base/limits/limits.ts";
 import { DEAD_PREFIX } from "../../../base/topic-names/topic-name.ts";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { originalOf } from "../../../state-machine/dead-letters/letter-format.ts";
 import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";
@@ -273,14 +272,9 @@ export class SharedSource {
     item: SharedItem,
     message: StoredMessage | null,
   ): boolean {
-    const { access, context } = this.#options;
+    const { access } = this.#options;
     if (message === null || access.permissions.mayRead(message.topic.name)) return false;
-    if (
-      context.broker.state.clusterVersion < STORED_GROUPS_SINCE ||
-      !isTracked(item) ||
-      share.unreadable === item
-    )
-      return false;
+    if (!isTracked(item) || share.unreadable === item) return false;
     share.unreadable = item;
     this.#returnUnsent(share);
     return true;

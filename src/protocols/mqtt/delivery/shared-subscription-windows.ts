@@ -12,7 +12,6 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import type { Clock } from "../../../base/runtime/clock.ts";
-import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.ts";
 import type { SharedMembership } from "../../../state-machine/sessions/session-view.ts";
 import { currentSession, type DeliveryOptions } from "./context.ts";
@@ -273,9 +272,9 @@ export class SharedSubscriptionWindows {
   }
 
   #sizeMaxOf(source: number): number {
-    const { shares, clusterVersion } = this.#options.context.broker.state;
+    const { shares } = this.#options.context.broker.state;
     const hasBacklog = (shares.byNumber.get(source)?.waiting ?? 0) > limits.sharedAssignedMax;
-    return hasBacklog && clusterVersion >= STORED_GROUPS_SINCE ? limits.sharedAssignedMax : SIZE_MAX;
+    return hasBacklog ? limits.sharedAssignedMax : SIZE_MAX;
   }
 
   #entry(source: number, window: number): SessionProgress {

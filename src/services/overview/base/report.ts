@@ -79,7 +79,7 @@ const reportedBuild = build
 
 const nodeReport = z.object({
   build,
-  /** The URL on which the process listens for HTTP. Release 1.3.0 omits it. */
+  /** The URL on which the process listens for HTTP. It is absent until the process does. */
   url: z.string().optional(),
   now: point,
   problems: z.array(problem),
@@ -87,11 +87,6 @@ const nodeReport = z.object({
   clients: z.array(clientRow),
   /** The number of clients, including HTTP publishers. */
   clientCount: z.number(),
-  /**
-   * The upgrade steps that the process's clients have needed. They are not among `problems`, which a member of
-   * release 1.3.0 would show to every monitoring user.
-   */
-  steps: z.array(z.object({ cause: z.string(), command: z.string() })).optional(),
 });
 
 /**

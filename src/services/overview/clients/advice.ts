@@ -60,7 +60,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
   bad_authentication_method: [
     "it asks for an authentication method that is not available",
-    "Set the method to `token`, which needs cluster version 12, or remove it and send a password.",
+    "Set the method to `token`, or remove it and send a password.",
   ],
   malformed_packet: ["it sent a packet that is not valid MQTT", "Update or correct its MQTT library."],
   protocol_violation: ["it broke a rule of MQTT", "Update or correct its MQTT library."],

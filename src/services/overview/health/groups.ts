@@ -1,14 +1,13 @@
 /** Pure functions that report the health of shared subscriptions, which are also called groups, for GET /overview. */
 import { formatCount } from "../../../../common/format.ts";
 import { endCauseText } from "../../../../common/group-texts.ts";
-import { limits } from "../../../base/limits/limits.ts";
 import type { Session } from "../../../state-machine/sessions/session-view.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
 import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.ts";
 import type { Lag, OverviewProblem } from "../base/report.ts";
 import { type LagTable, NO_LAG } from "../statistics/lags.ts";
 import type { GroupEndings } from "./group-endings.ts";
-import { HIGH, HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.ts";
+import { HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf } from "./problems.ts";
 
 /** The most groups that are named for each kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;
@@ -18,8 +17,6 @@ const OFFLINE_MS_MAX = 5 * MINUTE_MS;
 interface Asked {
   /** The present log time. */
   readonly nowMs: number;
-  /** Whether backlogs are on disk. Below cluster version 12, a group drops what does not fit into its queue. */
-  readonly isStored: boolean;
   readonly endings: Pick<GroupEndings, "has">;
   /** Whether the viewer may see a group's name. The problems of other groups are listed without it. */
   readonly mayName: (name: string) => boolean;
@@ -120,8 +117,8 @@ const RULES: readonly Rule[] = [
       }),
   },
   {
-    applies: (group, { endings, nowMs, isStored }) =>
-      isStored && !group.isKept && group.ended?.reason !== "removed" && endings.has(group, nowMs),
+    applies: (group, { endings, nowMs }) =>
+      !group.isKept && group.ended?.reason !== "removed" && endings.has(group, nowMs),
     describe({ group: { ended, outcomes }, title, argument }) {
       const why = ended === null ? "it had no worker left" : endCauseText(ended.reason);
       return problem("share_ended", false, {
@@ -154,11 +151,10 @@ const RULES: readonly Rule[] = [
       group.waiting - withheldIn(group) >= SLOW.messages &&
       !isAbandoned(group, asked) &&
       !isStuck(group),
-    describe(subject, { isStored }) {
+    describe(subject) {
       const { group, title } = subject;
-      const limit = isStored ? "" : ` Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`;
-      return problem("slow_share", !isStored && group.waiting > HIGH * limits.sharedBacklogMax, {
-        cause: `${title} has ${backlogOf(subject)}.${limit}`,
+      return problem("slow_share", false, {
+        cause: `${title} has ${backlogOf(subject)}.`,
         remedy:
           connectedWorkers(group).length === 0
             ? "Start its workers, which are all offline."

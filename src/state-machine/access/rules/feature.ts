@@ -7,9 +7,9 @@ import { addsRule } from "../../../base/access/check.ts";
 import type { Identity } from "../../../base/access/model.ts";
 import type { AccessRules } from "../../../base/access/rules.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { CLOCK_LEADS_SINCE, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.ts";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
 import { COSTS } from "../../footprint.ts";
+import { CLOCK_LEADS_SINCE, REVOKED_CERTIFICATES_SINCE } from "../../replay-rules.ts";
 import {
   CHANGE_ACCESS_CODEC,
   LOG_OUT_CODEC,

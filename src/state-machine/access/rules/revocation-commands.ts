@@ -11,9 +11,10 @@ import {
 } from "../../../base/access/revocations.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { utf8Bytes } from "../../../base/topic-names/topic-name.ts";
-import { OLDEST_SERVING_VERSION, REVOKED_CERTIFICATES_SINCE } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
 import { identityIn } from "../../delays/delay-records.ts";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
+import { REVOKED_CERTIFICATES_SINCE } from "../../replay-rules.ts";
 import { discardWill, displace, loseConnections } from "../../sessions/rules/session-lifecycle.ts";
 import type { State } from "../../state.ts";
 import type { RestoreTokensCommand, RevokeCertificatesCommand, RevokeTokensCommand } from "../commands.ts";
@@ -105,7 +106,7 @@ function dueMsOf({ timeMs, dateMs }: State, { untilMs }: Revocation): number {
 }
 
 export function sinceOfRestore({ by }: RestoreTokensCommand): number {
-  return by === "serial" ? REVOKED_CERTIFICATES_SINCE : OLDEST_SERVING_VERSION;
+  return by === "serial" ? REVOKED_CERTIFICATES_SINCE : BASE_FORMAT_VERSION;
 }
 
 export function applyRestoreTokens(state: State, command: RestoreTokensCommand): CommandResult {

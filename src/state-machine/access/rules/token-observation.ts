@@ -1,6 +1,7 @@
 /** Applies the command with which a node reports what it has observed of an issuer's tokens. */
-import { CLOCK_LEADS_SINCE } from "../../cluster-version.ts";
+
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.ts";
+import { CLOCK_LEADS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import type { ObserveTokenCommand } from "../commands.ts";
 

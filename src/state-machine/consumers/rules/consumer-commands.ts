@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import type { CommandActor } from "../../access/commands.ts";
-import { FULL_BACKLOGS_SINCE, OLDEST_SERVING_VERSION } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { redriveLetters } from "../../dead-letters/steering.ts";
 import { dropAt, gapBetween } from "../../drops.ts";
@@ -18,6 +18,7 @@ import {
 } from "../../effects.ts";
 import type { CommandRules } from "../../feature.ts";
 import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.ts";
+import { FULL_BACKLOGS_SINCE } from "../../replay-rules.ts";
 import type { Checked } from "../../schemas/commands.ts";
 import type { State } from "../../state.ts";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
@@ -101,7 +102,7 @@ export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
 }
 
 export function sinceOfPut({ settings }: PutConsumerCommand): number {
-  return settings.dropsWhenFull ? FULL_BACKLOGS_SINCE : OLDEST_SERVING_VERSION;
+  return settings.dropsWhenFull ? FULL_BACKLOGS_SINCE : BASE_FORMAT_VERSION;
 }
 
 export function applyPut(state: State, command: PutConsumerCommand): CommandResult {

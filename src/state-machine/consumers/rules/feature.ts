@@ -5,9 +5,8 @@
 
 import type { Identity } from "../../../base/access/model.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { FULL_BACKLOGS_SINCE } from "../../cluster-version.ts";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
-import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
+import { FAIR_QUOTAS_SINCE, FULL_BACKLOGS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import {
   ACK_CODEC,

@@ -1,7 +1,7 @@
 /** Gives a webhook the alarms that are raised when it begins to read their topics. Added in cluster version 12. */
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.ts";
-import { RAISED_ALARMS_SINCE } from "../../cluster-version.ts";
 import type { StoredMessage } from "../../message.ts";
+import { RAISED_ALARMS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import type { ConsumerSettings } from "../commands.ts";
 import { matchesAny, NO_FILTERS } from "../consumer-permissions.ts";

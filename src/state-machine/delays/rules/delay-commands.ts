@@ -4,7 +4,7 @@
 
 import type { Identity } from "../../../base/access/model.ts";
 import type { CommandActor } from "../../access/commands.ts";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
 import {
   type CommandResult,
   DISPLACED,
@@ -16,7 +16,12 @@ import {
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.ts";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.ts";
 import { clientPublisher } from "../../publisher.ts";
-import { CORRECTIONS_SINCE, DEADLINES_SINCE, LATE_OCCURRENCES_SINCE } from "../../replay-rules.ts";
+import {
+  CORRECTIONS_SINCE,
+  DEADLINES_SINCE,
+  LATE_OCCURRENCES_SINCE,
+  SAFE_ACCESS_SINCE,
+} from "../../replay-rules.ts";
 import type { Checked } from "../../schemas/commands.ts";
 import type { State } from "../../state.ts";
 import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
@@ -39,7 +44,7 @@ const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
 type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
 export function clusterVersionOfCancel({ user }: CancelDelayCommand): number {
-  return user === undefined ? OLDEST_SERVING_VERSION : SAFE_ACCESS_SINCE;
+  return user === undefined ? BASE_FORMAT_VERSION : SAFE_ACCESS_SINCE;
 }
 
 /** Returns whether a client may create or cancel a delayed publish on `topic`. */

@@ -3,9 +3,9 @@
  * process to the requester's.
  */
 import type { Identity } from "../../../base/access/model.ts";
-import { SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
 import type { CommandResult, EffectList } from "../../effects.ts";
 import { type Feature, NO_GROWTH } from "../../feature.ts";
+import { SAFE_ACCESS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import type { Charged } from "../../topics/rules/charged-user.ts";
 import { REPLY_CODEC } from "../codec.ts";

@@ -2,9 +2,9 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
-import { SCHEMAS_SINCE } from "../../cluster-version.ts";
 import { type CommandResult, DONE, type Failed, UPGRADE_PENDING } from "../../effects.ts";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { SCHEMAS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import { CHANGE_SCHEMAS_CODEC } from "../codec.ts";
 import type { ChangeSchemasCommand } from "../commands.ts";

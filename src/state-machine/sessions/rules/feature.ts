@@ -4,9 +4,10 @@
  */
 import { limits } from "../../../base/limits/limits.ts";
 import { sinceOfIdentity } from "../../access/codec.ts";
-import { OLDEST_SERVING_VERSION, SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
 import type { SessionOwner } from "../../effects.ts";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
+import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import {
   ADMIT_EDGE_CODEC,
@@ -194,7 +195,5 @@ export const SESSIONS = {
 } satisfies Feature<SessionCommand, SessionQueries>;
 
 function sinceOfProgress({ entries }: ProgressCommand): number {
-  return entries.some(({ setAside }) => setAside !== undefined)
-    ? STORED_GROUPS_SINCE
-    : OLDEST_SERVING_VERSION;
+  return entries.some(({ setAside }) => setAside !== undefined) ? STORED_GROUPS_SINCE : BASE_FORMAT_VERSION;
 }

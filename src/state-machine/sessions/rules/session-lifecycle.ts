@@ -3,13 +3,18 @@
  * notifies the node that has the connection.
  */
 
-import { HANDOVERS_SINCE } from "../../cluster-version.ts";
 import { encodeBody } from "../../delays/delay-records.ts";
 import { willKeyOf } from "../../delays/delays.ts";
 import type { DisplacedReason, EffectList } from "../../effects.ts";
 import { bodyBytes, createMessage } from "../../message.ts";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.ts";
-import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../replay-rules.ts";
+import {
+  ADMISSION_SINCE,
+  DEADLINES_SINCE,
+  DROPS_SINCE,
+  HANDOVERS_SINCE,
+  REVOCATIONS_SINCE,
+} from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.ts";

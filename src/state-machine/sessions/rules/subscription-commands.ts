@@ -8,9 +8,8 @@ import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../
 import type { ErrorCode } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.ts";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
-import { DROPS_SINCE, HIGHER_LIMITS_SINCE } from "../../replay-rules.ts";
+import { DROPS_SINCE, HIGHER_LIMITS_SINCE, STORED_GROUPS_SINCE } from "../../replay-rules.ts";
 import { connectedSession, type State } from "../../state.ts";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.ts";
 import { PassProgress } from "../delivery-progress.ts";

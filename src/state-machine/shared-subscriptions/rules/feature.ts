@@ -1,8 +1,8 @@
 import { limits } from "../../../base/limits/limits.ts";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
 import { checkLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
 import { COSTS, textCost } from "../../footprint.ts";
+import { STORED_GROUPS_SINCE } from "../../replay-rules.ts";
 import {
   BURY_GROUP_CODEC,
   DELETE_GROUP_CODEC,

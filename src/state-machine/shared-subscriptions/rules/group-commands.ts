@@ -1,11 +1,11 @@
 /** Applies the commands with which operators and the leader act on a shared subscription. */
 import { limits } from "../../../base/limits/limits.ts";
 import { groupOfDeadTopic, isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
-import { STORED_GROUPS_SINCE } from "../../cluster-version.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.ts";
 import { dropAt } from "../../drops.ts";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
+import { STORED_GROUPS_SINCE } from "../../replay-rules.ts";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.ts";
 import type { State } from "../../state.ts";
 import type {

@@ -2,10 +2,9 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.ts";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
 import type { StoredMessage } from "../../message.ts";
-import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
+import { FAIR_QUOTAS_SINCE, IDLE_TOPICS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import {
   CREATE_TOPIC_CODEC,

@@ -5,7 +5,6 @@
 
 import { assertInvariant } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
 import {
   type CommandResult,
   clientNumberOf,
@@ -19,7 +18,7 @@ import type { OutgoingMessage } from "../../message.ts";
 import { bodyBytes, storedMessage } from "../../message.ts";
 import { Needs, type TopicWrite } from "../../needs.ts";
 import { publisherBytes } from "../../publisher.ts";
-import { HIGHER_LIMITS_SINCE } from "../../replay-rules.ts";
+import { HIGHER_LIMITS_SINCE, IDLE_TOPICS_SINCE } from "../../replay-rules.ts";
 import { chargeBudget } from "../../retention/rules/budgets.ts";
 import type { Checked } from "../../schemas/commands.ts";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.ts";

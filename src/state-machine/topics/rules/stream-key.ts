@@ -1,7 +1,7 @@
 /** Declares the reserved topic that holds the key with which apps sign event ids. It has no state of its own. */
 import { STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.ts";
-import { SAFE_ACCESS_SINCE } from "../../cluster-version.ts";
 import type { Feature } from "../../feature.ts";
+import { SAFE_ACCESS_SINCE } from "../../replay-rules.ts";
 
 export const STREAM_KEY = {
   commands: {},

@@ -5,13 +5,13 @@
 
 import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.ts";
 import { topicPoolOf } from "../../../base/topic-names/topic-pool.ts";
-import { IDLE_TOPICS_SINCE } from "../../cluster-version.ts";
 import { type CommandResult, DONE, type EffectList } from "../../effects.ts";
 import {
   BRIDGE_STATES_SINCE,
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
+  IDLE_TOPICS_SINCE,
   TOPIC_POOLS_SINCE,
 } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";

@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Clients, TOPICS } from "../../../../load/campaigns/compose/clients.ts";
 import { basic } from "../../../../load/lib/accounts.ts";
 import { repositoryRoot } from "../../../../load/lib/paths.ts";
-import { builtCheckout } from "../../../../load/lib/releases.ts";
+import { builtCheckout, LAST_RELEASE } from "../../../../load/lib/releases.ts";
 import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.ts";
 import { commandsOf } from "../../../integration/docs/doc-commands.ts";
 import { parse } from "../../../support/yaml.ts";
@@ -25,17 +25,19 @@ const [FIRST_VALUES, TLS_VALUES, MONITOR_VALUES, CLAIM, BACKUP_VALUES] = [
 ].map(([, text]) => parse(text!));
 const [UPGRADE = ""] = commandsOf(PAGE, "Upgrading and uninstalling");
 const [INSTALL = "", SHOW_PASSWORD = "", ADD_DEVICE = "", GRANT = ""] = commandsOf(PAGE, "Installing");
-const OLD_IMAGE = { repository: "released", tag: "1.3.0" };
+const OLD_IMAGE = { repository: "released", tag: LAST_RELEASE };
 const KITCHEN = "/topics/house%2Fkitchen/messages";
 const PUBLISH = "pub house/kitchen 'the first reading'";
 const HISTORY = "history house/kitchen --json";
 
 const directory = temporaryDirectory("chart");
 const api = new ControlPlane(directory);
-const oldCheckout = await builtCheckout("1.3.0");
+const oldCheckout = await builtCheckout(LAST_RELEASE);
+const tooOldCheckout = await builtCheckout("1.3.0");
 const images = {
   [`${FIRST_VALUES.image.repository}:${JSON.parse(readText("package.json")).version}`]: repositoryRoot(),
-  "released:1.3.0": oldCheckout,
+  [`released:${LAST_RELEASE}`]: oldCheckout,
+  "released:1.3.0": tooOldCheckout,
 };
 
 const withoutWait = (command: string): string => command.replace(" --wait", "");
@@ -221,7 +223,7 @@ describe.concurrent("three members", () => {
   });
 });
 
-describe.concurrent("a release of 1.3.0", () => {
+describe.concurrent("the last release", () => {
   const release = useRelease("upgraded");
   const [upgradeWithLimit = "", rollBack = ""] = commandsOf(PAGE, "Rolling back");
 
@@ -232,14 +234,16 @@ describe.concurrent("a release of 1.3.0", () => {
     const password = await release.type(SHOW_PASSWORD);
     const before = release.serving(0, 1, 2);
     release.set(FIRST_VALUES);
-    await underLoad(release, () => release.type(upgradeWithLimit.replace("=N", "=11")));
+    await underLoad(release, () => release.type(upgradeWithLimit.replace("=N", "=12")));
     expect(release.serving(0, 1, 2).filter((uid) => !before.includes(uid))).toHaveLength(3);
     expect(await release.type(SHOW_PASSWORD)).toBe(password);
   });
 
   step("is rolled back while maxClusterVersion is set", async () => {
     await release.type(rollBack);
-    expect(await release.jangada(0, "--version 2>&1")).toContain("behaviour 11");
+    expect(await release.type("kubectl get pod jangada-0 --output json")).toContain(
+      `released:${LAST_RELEASE}`,
+    );
     expect(await release.jangada(0, HISTORY)).toContain("the first reading");
   });
 
@@ -248,9 +252,23 @@ describe.concurrent("a release of 1.3.0", () => {
     await expectChecksToWork(release, 1);
   });
 
-  step("refuses a rollback right after an upgrade without maxClusterVersion", async () => {
-    await release.type(UPGRADE);
-    await expectRefusedRollback(release, 4, "released:1.3.0 supports only 11");
+  step("refuses an image that does not support the cluster's version", () =>
+    expectRefusal(
+      release,
+      `${UPGRADE} --set image.repository=released,image.tag=1.3.0`,
+      "released:1.3.0 supports only 11",
+    ),
+  );
+});
+
+describe.concurrent("a release of 1.3.0", () => {
+  const release = useRelease("outdated");
+
+  step("refuses a rolling upgrade, and names the release to go through", async () => {
+    release.set({ image: { ...OLD_IMAGE, tag: "1.3.0" } });
+    await release.type(INSTALL.replace("packaging", `${tooOldCheckout}/packaging`));
+    release.set(FIRST_VALUES);
+    await expectRefusal(release, UPGRADE, "First upgrade to 2.0.0");
   });
 });
 

@@ -3,7 +3,7 @@ import { SignJWT } from "jose";
 import { expect } from "vitest";
 import type { Account } from "../../../../load/lib/accounts.ts";
 import { basic } from "../../../../load/lib/accounts.ts";
-import type { Site, StoredFeature } from "./site.ts";
+import { type Site, SLOWLY, type StoredFeature } from "./site.ts";
 
 const KEY = Buffer.alloc(32, "the key of every issuer");
 
@@ -113,6 +113,42 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
       await client.disconnect();
       await site.publish(id, "queued");
       return async (site) => expect(await (await site.as(user).connect(id)).take(1)).toEqual(["queued"]);
+    },
+  },
+  {
+    name: "the schedule of a token",
+    since: 10,
+    async write(site, id, version) {
+      // From cluster version 12 on, a token can create a schedule only if its issuer allows that.
+      await addIssuer(site, id, version, {
+        grantsClaim: "grants",
+        ...(version >= 12 && { allowDelayed: true }),
+      });
+      const token = await bearer(id, { grants: [{ right: "write", filter: id }] });
+      await site.as().publish(id, "tick", "every=2s&key=k", token);
+      return async (site) => {
+        await site.publish(id, "checked");
+        await expect.poll(async () => (await site.payloads(id)).at(-1), SLOWLY).toBe("tick");
+      };
+    },
+  },
+  {
+    name: "the shared subscription of a worker that has lost its grant",
+    since: 11,
+    async write(site, id) {
+      const user = await addWriter(site, id);
+      const grant = { to: id, rights: ["read"], filter: id };
+      await site.json("POST", "/access/grants", grant);
+      const worker = await site.as(user).connect(id);
+      await worker.subscribe(`$share/${id}/${id}`);
+      await worker.disconnect();
+      await site.json("DELETE", `/access/grants?to=${id}&rights=read&filter=${id}`);
+      return async (site) => {
+        await site.json("POST", "/access/grants", grant);
+        const worker = await site.as(user).connect(id);
+        await site.publish(id, "new");
+        expect(await worker.take(1)).toEqual(["new"]);
+      };
     },
   },
   {

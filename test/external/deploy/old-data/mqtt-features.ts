@@ -170,6 +170,25 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
       };
     },
   },
+  ...([1, 2] as const).map(
+    (qos): StoredFeature => ({
+      name: `an ordered shared subscription with QoS ${qos} messages in flight`,
+      since: 11,
+      async write(site, id) {
+        await site.json("PUT", `/shares?name=${id}`, { order: "topic" });
+        const worker = await site.connect(id, {
+          properties: { sessionExpiryInterval: 86_400, receiveMaximum: 2 },
+        });
+        await worker.subscribe(`$share/${id}/${id}`, qos);
+        for (const payload of "1234") await site.publish(id, payload, `qos=${qos}`);
+        await worker.next("publish");
+        return async (site) => {
+          await site.publish(id, "5", `qos=${qos}`);
+          expect(await (await site.connect(id)).take(5)).toEqual([..."12345"]);
+        };
+      },
+    }),
+  ),
   {
     name: "a shared subscription without workers, with a dead letter and a backlog",
     since: 12,

@@ -138,12 +138,16 @@ export class PacketClient {
     return this.#received.splice(types().indexOf(type), 1)[0] as Extract<Packet, { cmd: Type }>;
   }
 
-  /** Waits for `count` messages, acknowledges those with QoS 1, and resolves with their payloads. */
+  /** Waits for `count` messages, acknowledges them, and resolves with their payloads. */
   async take(count: number): Promise<string[]> {
     const payloads: string[] = [];
     while (payloads.length < count) {
       const { payload, qos, messageId = 0 } = await this.next("publish");
       if (qos === 1) this.send({ cmd: "puback", messageId });
+      if (qos === 2) {
+        this.send({ cmd: "pubrec", messageId });
+        this.send({ cmd: "pubcomp", messageId: (await this.next("pubrel")).messageId ?? 0 });
+      }
       payloads.push(String(payload));
     }
     return payloads;

@@ -1,10 +1,6 @@
 /** Tests that a ticket with `since` hides the older messages, whatever its holder adds to the URL. */
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../../clients/js/src/index.ts";
-import { OPEN_IDENTITY } from "../../../../src/base/access/model.ts";
-import { AccessRules } from "../../../../src/base/access/rules.ts";
-import { verified } from "../../../../src/services/security/cookies.ts";
-import { TICKET_PREFIX, Tickets } from "../../../../src/services/security/tickets.ts";
 import { autoClose } from "../../../support/cleanup.ts";
 import { StreamClient } from "../../../support/stream-client.ts";
 import { until } from "../../../support/until.ts";
@@ -78,16 +74,4 @@ it("a since that would hide nothing by mistake is refused", async () => {
     await expect(client.createTicket("room/#", { since } as object), String(since)).rejects.toThrow(/since/);
   for (const options of [{ from: "1-1-abcd" }, { last: 0 }, { snice: "1h" }])
     await expect(client.createTicket("room/#", options as object)).rejects.toThrow(/since/);
-});
-
-it("a ticket with since fails the signature check of release 1.3.0, which would ignore the time", () => {
-  const rules = new AccessRules();
-  rules.advance([{ op: "set-key", key: "k" }]);
-  const tickets = new Tickets(() => rules, { nowMs: () => 0 });
-  const isAcceptedByOldRelease = (sinceMs?: number): boolean => {
-    const { value } = tickets.write(OPEN_IDENTITY, { topics: ["a"], sinceMs }, 1_000);
-    expect(tickets.read(value).scope.sinceMs).toBe(sinceMs);
-    return verified("ticket 1", value.slice(TICKET_PREFIX.length), "k") !== null;
-  };
-  expect([isAcceptedByOldRelease(), isAcceptedByOldRelease(1)]).toEqual([true, false]);
 });

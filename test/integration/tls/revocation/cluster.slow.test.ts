@@ -191,14 +191,10 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)(
   },
 );
 
-test("at cluster version 11, a certificate works and is shown, and revoking it is refused with the cause", async () => {
+test("`clients show` names the certificate of an MQTT client and of a stream", async () => {
   const lost = await certify("CN=dev-17", { by: root });
-  const { node, admin, run } = await stage(root.cert, { clusterVersionMax: 11 });
-  await (await device(node, lost, { ...LASTING, clientId: "dev-17" })).publishAsync(
-    "$delayed/60/rooms/a",
-    "x",
-    { qos: 1 },
-  );
+  const { node, admin, run } = await stage(root.cert);
+  await device(node, lost, { ...LASTING, clientId: "dev-17" });
   const stream = await ask(node.node.tls?.https ?? "", "/topic/stream?topic=rooms/a", lost);
   onTestFinished(() => void stream.destroy());
   const { clients } = await admin.call("GET /clients");
@@ -207,8 +203,4 @@ test("at cluster version 11, a certificate works and is shown, and revoking it i
     expect((await run(`clients show ${id} --protocol ${edge}`)).out).toContain(
       `serial number ${new X509Certificate(lost.cert).serialNumber}, from CN=root`,
     );
-  const { status, json } = await admin.attempt("POST /access/revoked-certificates", {
-    certificates: [{ issuer: "CN=root", serial: "01" }],
-  });
-  expect([status, json.detail]).toEqual([503, expect.stringContaining("need cluster version 12")]);
 });

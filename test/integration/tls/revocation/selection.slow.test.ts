@@ -4,8 +4,12 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { quoted } from "../../../../common/format.ts";
+import { ANONYMOUS_IDENTITY } from "../../../../src/base/access/model.ts";
+import { systemClock } from "../../../../src/base/runtime/clock.ts";
+import { Tickets } from "../../../../src/services/security/tickets.ts";
 import { testDirectory } from "../../../support/cleanup.ts";
-import { eventually } from "../../../support/eventually.ts";
+import { brokerOf } from "../../../support/node-broker.ts";
+import { everyOf } from "../../../unit/state-machine/delay-script.ts";
 import { dismissal, NOT_AUTHORIZED } from "../../access/login-stage.ts";
 import { adminOf, bearer, signed } from "../../access/revocation-stage.ts";
 import { jangada } from "../../cli/in-process.ts";
@@ -13,7 +17,7 @@ import { started } from "../../edges/stage.ts";
 import { ask } from "../../http/access/closed-host.ts";
 import { certify, type Pair, root } from "../certificates.ts";
 import { OpensslCa } from "./openssl-ca.ts";
-import { askWith, device, REVOKED, stage, tlsSettings, verdict } from "./stage.ts";
+import { device, REVOKED, stage, tlsSettings, verdict } from "./stage.ts";
 
 const LONG = { timeout: 60_000 };
 const serialOf = ({ cert }: Pair): string => new X509Certificate(cert).serialNumber;
@@ -175,25 +179,30 @@ test(
 );
 
 test(
-  "after an upgrade, a ticket from before is refused, and a revocation names the schedules that it cannot stop",
+  "a revocation refuses the tickets and names the schedules whose identity, as in old data, has no certificate",
   LONG,
   async () => {
     const lost = await certify("CN=dev-17", { by: root });
-    const { node } = await stage(root.cert, { clusterVersionMax: 11 });
-    expect(
-      (await askWith(node, lost, "POST /topic/messages?topic=rooms/a&every=1h&key=k", {})).status,
-    ).toBeLessThan(300);
-    const ticket = new URL(
-      (await askWith(node, lost, "POST /tickets", { topics: ["rooms/a"] })).json.url,
-      node.url,
-    );
-    await node.stop();
-    const upgraded = await started({ ...tlsSettings(root.cert), dataDir: node.dataDir });
-    const { notes } = await eventually(() =>
-      jangada(`certs revoke --serial 0x${serialOf(lost)}`, { JANGADA_DATA_DIR: node.dataDir }),
-    );
+    const { node, run } = await stage(root.cert);
+    const broker = await brokerOf(() => run("pub rooms/a x"));
+    const { access } = broker.state;
+    const identity = {
+      ...ANONYMOUS_IDENTITY,
+      by: "certificate",
+      user: "dev-17",
+      revision: access.revision,
+    } as const;
+    await new Promise((done) => broker.submit(everyOf("rooms/a", "k", 3_600_000), done, identity));
+    const ticket = new Tickets(() => access, systemClock).write(identity, { topics: ["rooms/a"] }, 60_000);
+    const streamStatus = async (): Promise<number> => {
+      const { status, body } = await fetch(`${node.url}/stream?ticket=${ticket.value}`);
+      await body?.cancel();
+      return status;
+    };
+    expect(await streamStatus()).toBe(200);
+    const { notes } = await run(`certs revoke --serial 0x${serialOf(lost)}`);
     expect(notes).toContain("do not record their certificate, and 1 of them keep running");
-    expect((await fetch(upgraded.url + ticket.pathname + ticket.search)).status).toBe(401);
+    expect(await streamStatus()).toBe(401);
   },
 );
 

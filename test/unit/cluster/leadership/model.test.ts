@@ -2,16 +2,10 @@
 import { expect, test } from "vitest";
 import { sample } from "../../../support/effort.ts";
 import { seededRandom } from "../../../support/seeded-random.ts";
-import { type Faults, ModelCluster, type Move, type PolicyFactory } from "./model.ts";
-import { policyOfRelease130 } from "./release-1.3.0.ts";
+import { type Faults, ModelCluster, type Move } from "./model.ts";
 import { policyOfThisBuild } from "./this-build.ts";
 
 const SEEDS = Array.from({ length: sample(150, 3_000) }, (_, seed) => seed + 1);
-
-const mixed =
-  (old: readonly string[]): PolicyFactory =>
-  (id, cluster) =>
-    (old.includes(id) ? policyOfRelease130 : policyOfThisBuild)(id, cluster);
 
 const pathOf = ({ moves }: ModelCluster): string => ["1", ...moves.map(({ to }) => to)].join(" ");
 
@@ -35,53 +29,26 @@ function expectFitSuccessor({ faults: { from, to } }: Move, story: string): void
   if (!from.isFull) expect(Boolean(to.isDamaged), story).toBe(false);
 }
 
-test.each<[string, Faults[], string[], string]>([
-  ["a slow leader passes over a damaged member", [{ slow: "always" }, { isDamaged: true }, {}], [], "1 3"],
-  ["a slow leader passes over a full member", [{ slow: "always" }, { isFull: true }, {}], [], "1 3"],
+test.each<[string, Faults[], string]>([
+  ["a slow leader passes over a damaged member", [{ slow: "always" }, { isDamaged: true }, {}], "1 3"],
+  ["a slow leader passes over a full member", [{ slow: "always" }, { isFull: true }, {}], "1 3"],
   [
     "a slow leader stays if all others are damaged",
     [{ slow: "always" }, { isDamaged: true }, { isDamaged: true }],
-    [],
     "1",
-  ],
-  [
-    "a slow leader passes over a damaged member of 1.3.0",
-    [{ slow: "always" }, { isDamaged: true }, {}],
-    ["2", "3"],
-    "1 3",
-  ],
-  [
-    "a damaged member that a slow leader of 1.3.0 has chosen hands on to a fast one",
-    [{ slow: "always" }, { isDamaged: true }, {}],
-    ["1"],
-    "1 2 3",
-  ],
-  [
-    "a slow leader of 1.3.0 tries each damaged member only once",
-    [{ slow: "always" }, { isDamaged: true }, { isDamaged: true }],
-    ["1"],
-    "1 2 1 3 1",
   ],
   [
     "disks that are slow only under a leader's load are each tried once",
     [{ slow: "as leader" }, { slow: "as leader" }, { slow: "as leader" }],
-    [],
     "1 2 3",
   ],
   [
     "a slow leader with the longest retention hands over only after it has sent the snapshot",
     [{}, { slow: "always", keepsMore: true }, {}, {}, { needsSnapshot: true }],
-    [],
     "1 2 3",
   ],
-  [
-    "a damaged leader to which 1.3.0 hands back for its longer retention finishes the snapshot first",
-    [{ isDamaged: true, keepsMore: true }, { slow: "always" }, { needsSnapshot: true }],
-    ["2"],
-    "1 2 1 3",
-  ],
-])("%s", async (_title, faults, old, path) => {
-  const cluster = new ModelCluster(faults, mixed(old));
+])("%s", async (_title, faults, path) => {
+  const cluster = new ModelCluster(faults, policyOfThisBuild);
   await cluster.run(600);
   expect(pathOf(cluster)).toBe(path);
 });
@@ -101,22 +68,6 @@ test("while the faults stay the same, leadership settles on a member that is as 
     const intact = withSpace.filter((id) => cluster.isCaughtUp(id) && !cluster.faultsOf(id).isDamaged);
     if (2 * withSpace.length > faults.length) expect(leader.isFull, story).toBe(false);
     if (intact.length > 0) expect(leader.isDamaged, story).toBe(false);
-  }
-});
-
-test("beside members of 1.3.0, of which one has faults, leadership stops moving to and from this build", async () => {
-  for (const seed of SEEDS) {
-    const { unit } = seededRandom(seed);
-    const faults = drawFaults(unit);
-    const old = faults.flatMap((_, at) => (unit() < 0.5 ? [String(at + 1)] : []));
-    for (const id of old.slice(1)) faults[Number(id) - 1] = {};
-    const cluster = new ModelCluster(faults, mixed(old));
-    await cluster.run(600);
-    const story = `seed ${seed}, old ${old}, leaders ${pathOf(cluster)}, faults ${JSON.stringify(faults)}`;
-    // Two members of 1.3.0 can still pass leadership back and forth between themselves.
-    const own = cluster.moves.filter(({ from, to }) => !old.includes(from) || !old.includes(to));
-    expect(own.at(-1)?.second ?? 0, story).toBeLessThan(400);
-    for (const move of cluster.moves) if (!old.includes(move.from)) expectFitSuccessor(move, story);
   }
 });
 

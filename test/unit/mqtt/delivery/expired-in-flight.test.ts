@@ -175,14 +175,3 @@ test("a sent retained message with an expiry gets its PUBREL if it has been repl
   expect(settled(after)).toEqual([]);
   expect(after.state).toMatchObject({ inflight: [], passes: [] });
 });
-
-test("below cluster version 12, an unrecorded message that an older release may have sent gets its PUBREL", () => {
-  nodes = new Succession(11);
-  publish(true);
-  const before = nodes.connect();
-  before.wire.backlogBytes = Number.POSITIVE_INFINITY;
-  before.subscribe(options("t/+", 2));
-  nodes.die();
-  expire();
-  expect(settled(nodes.connect())).toEqual(["PUBREL 1", "PUBREL 2"]);
-});

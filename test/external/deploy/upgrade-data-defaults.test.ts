@@ -1,6 +1,5 @@
-/** Tests that history survives the change of the retention defaults, from the real 1.3.0 to this build and back. */
+/** Tests that the history in a directory of 1.3.0 survives, although that release's default retention was shorter. */
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type * as Wire from "../../../clients/js/src/wire.ts";
@@ -11,13 +10,11 @@ import { type Server, startServer } from "../../../load/lib/server.ts";
 import { ShiftedClock } from "../../../load/lib/shifted-clock.ts";
 import { freePort, inParallel } from "../../../load/lib/support.ts";
 import { testDirectory } from "../../support/cleanup.ts";
-import { readText } from "../../tidy/source.ts";
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { timeout: 120_000, interval: 100 };
 /** Together these pictures exceed the 1 GiB that 1.3.0 keeps by default. */
 const PICTURES = { count: 600, bytes: 2_000_000 };
-const MANUAL = readText("docs/operations/upgrades.md").split("### Rolling back from 2.0 to 1.3.0")[1] ?? "";
 
 const current = builtFile("jangada.js");
 let old: string;
@@ -99,47 +96,6 @@ const stored = async (server: Server, topic: string): Promise<number> =>
 async function stop(...servers: Server[]): Promise<void> {
   for (const { child } of servers) await child.stop("SIGTERM");
 }
-
-describe("a rollback to 1.3.0 after a month", () => {
-  /** Upgrades a directory of 1.3.0 as the manual says, and stores a meter's reading every third day for a month. */
-  async function monthOnThisBuild(site: Site): Promise<Server> {
-    await stop(await site.start(old, "data"));
-    const flags = /`(--max-cluster-version \d+)`/.exec(MANUAL)?.[1]?.split(" ") ?? [];
-    const server = await site.start(current, "data", ...flags);
-    for (let day = 0; day < 30; day += 3) {
-      await publish(server, "meter", `day ${day}`);
-      await site.pass(72, server);
-    }
-    expect(await stored(server, "meter")).toBe(10);
-    return server;
-  }
-
-  async function twoDaysOnOldRelease(site: Site, ...flags: string[]): Promise<Server> {
-    const server = await site.start(old, "data", ...flags);
-    for (let hours = 0; hours < 48; hours += 6) await site.pass(6, server);
-    return server;
-  }
-
-  it("keeps all history for two days with the manual's settings", async () => {
-    const site = new Site();
-    const upgraded = await monthOnThisBuild(site);
-    await publishPictures(upgraded);
-    await stop(upgraded);
-    const settings = join(site.directory, "jangada.yaml");
-    writeFileSync(settings, /```yaml\n(.*?) *```/s.exec(MANUAL)?.[1] ?? "");
-    const server = await twoDaysOnOldRelease(site, "--config", settings);
-    expect([await stored(server, "meter"), await stored(server, "camera")]).toEqual([10, PICTURES.count]);
-    const { body } = await askOnce(server.http, "GET", "/topics/meter/messages");
-    expect(body).toContain("day 0");
-  });
-
-  it("loses it without them", async () => {
-    const site = new Site();
-    await stop(await monthOnThisBuild(site));
-    const { http } = await twoDaysOnOldRelease(site);
-    expect((await askOnce(http, "GET", "/topics/meter/messages")).body).not.toContain("day ");
-  });
-});
 
 describe("directories that 1.3.0 wrote", () => {
   /** Has 1.3.0 found a cluster with `founderFlags`, and join a second member to it. Then upgrades both. */

@@ -1,12 +1,21 @@
-/** Tests --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
+/** Tests --max-cluster-version. A node serves at only one cluster version, so the tests pretend that there is a next. */
 import { expect, it, vi } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.ts";
 import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.ts";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.ts";
 import { overviewAt, publishTo } from "../retention/support.ts";
 import { GrownCluster } from "./grown-cluster.ts";
 
-const LIMIT = "--max-cluster-version=11";
+vi.mock(import("../../../src/state-machine/cluster-version.ts"), async (original) => {
+  const actual = await original();
+  return { ...actual, NEWEST_CLUSTER_VERSION: (actual.NEWEST_CLUSTER_VERSION + 1) as never };
+});
+
+const HELD = OLDEST_SERVING_VERSION;
+const LIMIT = `--max-cluster-version=${HELD}`;
 
 it("--max-cluster-version on one member stops the cluster version from rising, but cannot lower it", async () => {
   const cluster = new GrownCluster();
@@ -15,8 +24,8 @@ it("--max-cluster-version on one member stops the cluster version from rising, b
   await cluster.start(2, LIMIT, "--learner");
   const common = vi.spyOn(ClusterVersions.prototype, "common");
   await cluster.start(1);
-  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(11);
-  expect(await version()).toBe(11);
+  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(HELD);
+  expect(await version()).toBe(HELD);
 
   await cluster.start(2, "--learner");
   await expect.poll(version).toBe(NEWEST_CLUSTER_VERSION);
@@ -34,8 +43,19 @@ it("POST /cluster/check reports the next cluster version when an upgrade is abou
   // Disable the automatic upgrade. Otherwise the cluster version would rise a few seconds after the last restart.
   vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockReturnValue();
   await cluster.start(1);
-  expect(await check()).toMatchObject({ behaviour: 11, nextBehaviour: 11 });
+  expect(await check()).toMatchObject({ behaviour: HELD, nextBehaviour: HELD });
 
   await cluster.start(2, "--learner");
-  await expect.poll(check).toMatchObject({ behaviour: 11, nextBehaviour: NEWEST_CLUSTER_VERSION });
+  await expect.poll(check).toMatchObject({ behaviour: HELD, nextBehaviour: NEWEST_CLUSTER_VERSION });
+});
+
+it("--max-cluster-version is reported as holding back the cluster version, until the member restarts without it", async () => {
+  const cluster = new GrownCluster();
+  const held = async () =>
+    (await overviewAt(cluster.node(1).url)).problems.filter(({ kind }) => kind === "cluster_version_held");
+  await cluster.start(1, LIMIT);
+  const cause = expect.stringMatching(/^Node 1 holds .*--max-cluster-version/);
+  await expect.poll(held).toMatchObject([{ severity: "warning", cause }]);
+  await cluster.start(1);
+  expect(await held()).toEqual([]);
 });
