@@ -20,6 +20,7 @@ import { hiddenBeforeMsOf } from "../access/ticket-scope.ts";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.ts";
 import type { HttpContext } from "../context.ts";
 import { marksOf } from "../message/marks.ts";
+import { type CorsHeaders, exposing } from "../request/origins.ts";
 import { isTicketAddress } from "../request/ticket-address.ts";
 import { withEndToCome } from "../stream/cursor.ts";
 import { findFilterStarts, type StreamFilter } from "../stream/filter-starts.ts";
@@ -86,6 +87,18 @@ export function assertReadable({ broker }: HttpContext): void {
 
 const NO_FOREIGN_PRESENCE =
   "pages of this origin may not hold a presence here: give the page a ticket, or name its origin in --cors-origins";
+export const APPLIED_HEADER = "Jangada-Applied";
+const APPLIED = /(?<=[?&])(?:last|since|presence|until|latest|publisher|watch)(?==)/g;
+
+/**
+ * Adds the `Jangada-Applied` response header, which lists those of the query parameters `last`, `since`,
+ * `presence`, `until`, `latest`, `publisher` and `watch` that the request used.
+ */
+function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
+  const names = url?.match(APPLIED);
+  if (!names) return headers;
+  return { ...exposing(headers, APPLIED_HEADER), [APPLIED_HEADER]: names.join(", ") };
+}
 
 /**
  * Authorizes a request for an event stream, and returns its topic filters, restricted to the topics that the
@@ -247,14 +260,14 @@ function start(
   plan: StreamPlan,
   presence: StreamPresence | null = null,
 ): boolean {
-  const { response } = call;
+  const { response, url } = call;
   const output = call.output();
   if (output === null) return false;
   // The streams of a shared response need only the headers that differ between them.
   const isAlone = call.connections === 1;
   const headers = isAlone ? streamHeaders(plan.format, identity) : {};
   headers[POSITION_HEADER] = resumePosition(context, plan);
-  if (isAlone) Object.assign(headers, context.cors.headersOf(response.req));
+  Object.assign(headers, withApplied(url, isAlone ? context.cors.headersOf(response.req) : {}));
   context.streams.open(response, output, plan, identity, headers, presence);
   return true;
 }

@@ -17,7 +17,7 @@ import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.ts";
 import { SCOPE_HEADER } from "../stream/streams.ts";
 import type { Route, RouteContext } from "./route.ts";
 import { openSharedStreams, sharedBody } from "./shared-streams.ts";
-import { assertReadable, openStream } from "./stream-opening.ts";
+import { APPLIED_HEADER, assertReadable, openStream } from "./stream-opening.ts";
 
 const streamBody = z
   .strictObject({
@@ -188,6 +188,12 @@ const ALL_ROUTES = {
         "A stream of events that lasts until either side closes the connection. `event: gap` reports removed history, `event: deleted` a deleted topic, and `event: end` that the final message was sent. `event: binary` carries a base64 payload. `event: position` has no data, and gives an `EventSource` its resume position. Line endings in a raw payload arrive as LF; the JSON envelope preserves every byte.",
       body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string() },
       headers: {
+        [APPLIED_HEADER]: z
+          .string()
+          .optional()
+          .describe(
+            "Lists which of the parameters `last`, `since`, `presence`, `until`, `latest`, `publisher` and `watch` were applied.",
+          ),
         [SCOPE_HEADER]: z
           .string()
           .describe(
