@@ -8,10 +8,10 @@ import { bundledFiles } from "./bundled.ts";
 import { manifestOf, ROOT, writeText } from "./files.ts";
 
 /**
- * Libraries that the program never calls, and would parse at each start. Only the Raft package's controller needs rxjs, and its file is loaded
- * for one constant. The others are fastify's schema compilers, which src/protocols/http/server/app.ts replaces, and its `inject`.
+ * Libraries that the program never calls, and would parse at each start.
+ * They are fastify's schema compilers, which src/protocols/http/server/app.ts replaces, and its `inject`.
  */
-const UNUSED = /^(rxjs|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request)(\/|$)/;
+const UNUSED = /^(@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request)(\/|$)/;
 
 const withoutUnused: Plugin = {
   name: "without unused libraries",

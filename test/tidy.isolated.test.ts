@@ -125,6 +125,7 @@ describe("the consensus engine's unused dependencies", () => {
 
   it.each([
     ["sqlite3", "stubs/sqlite3"],
+    ["rxjs", "stubs/rxjs"],
     ["@coaty/core", "stubs/coaty-core"],
   ])("%s resolves to this repository's stub, without dependencies or native code", (name, stub) => {
     const installed = [join(modules, name), join(modules, "@coaty/consensus.raft/node_modules", name)].filter(
@@ -148,7 +149,7 @@ describe("the consensus engine's unused dependencies", () => {
     const lock: unknown = JSON.parse(readText("package-lock.json"));
     const packages = (lock as { packages: Record<string, { resolved?: string }> }).packages;
     const real = Object.entries(packages).filter(
-      ([path, { resolved }]) => /(^|\/)(sqlite3|@coaty\/core)$/.test(path) && resolved?.startsWith("http"),
+      ([path, { resolved }]) => /(^|\/)(sqlite3|rxjs|@coaty\/core)$/.test(path) && resolved?.startsWith("http"),
     );
     expect(real.map(([path]) => path)).toEqual([]);
   });
