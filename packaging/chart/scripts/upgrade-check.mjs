@@ -38,7 +38,7 @@ async function send(client, options, body) {
   return { status: response.statusCode, body: await text(response) };
 }
 
-/** Some releases of Node, such as 24.17 and 24.18, never find an IPv6 address in a certificate by themselves. */
+/** Some releases of Node, such as 26.5, never find an IPv6 address in a certificate by themselves. */
 function checkServerIdentity(host, certificate) {
   if (isIP(host) && new X509Certificate(certificate.raw).checkIP(host)) return undefined;
   return tls.checkServerIdentity(host, certificate);

@@ -153,7 +153,7 @@ test("a truncated body is not published", async () => {
   begun[0]!.destroy();
   begun[1]!.destroy(new Error("given up"));
   lost.destroy();
-  // Use a separate connection, because Node 24 closes the whole HTTP/2 connection when a Content-Length is wrong.
+  // Use a separate connection, because Node may close the whole HTTP/2 connection when a Content-Length is wrong.
   await ask2(await sessionAt(https), request, { "content-length": 9 }, "short");
   await ask2(session, request, {}, "whole");
   expect((await ask2(session, "GET /topics/cut/messages")).json["messages"]).toMatchObject([

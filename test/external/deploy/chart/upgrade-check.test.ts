@@ -127,7 +127,7 @@ describe("a rolling restart", () => {
 });
 
 describe("an API server with an IPv6 address", () => {
-  /** This script imitates a bug of Node 24.17 and 24.18, whose TLS certificate check does not recognise an IPv6 address. */
+  /** This script imitates a bug of Node 26.5, whose TLS certificate check does not recognise an IPv6 address. */
   const preamble = `{
     const { default: tls } = await import("node:tls");
     const check = tls.checkServerIdentity;
