@@ -95,6 +95,10 @@ export class Tab {
   /** Types text into an empty field. */
   async type(name: string, text: string): Promise<void> {
     await this.#send("ElementSendKeys", { id: await this.#find(name), text });
+    // WebKit's driver can respond before the page has received the last key.
+    const isTyped = async (): Promise<boolean> =>
+      (await this.run(`(${FIND})(${JSON.stringify(name)}).value`)) === text;
+    if (!(await waitUntil(isTyped, FIND_MS_MAX))) throw new Error(`the field ${name} did not take "${text}"`);
   }
 
   async close(): Promise<void> {
