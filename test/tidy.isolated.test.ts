@@ -149,7 +149,8 @@ describe("the consensus engine's unused dependencies", () => {
     const lock: unknown = JSON.parse(readText("package-lock.json"));
     const packages = (lock as { packages: Record<string, { resolved?: string }> }).packages;
     const real = Object.entries(packages).filter(
-      ([path, { resolved }]) => /(^|\/)(sqlite3|rxjs|@coaty\/core)$/.test(path) && resolved?.startsWith("http"),
+      ([path, { resolved }]) =>
+        /(^|\/)(sqlite3|rxjs|@coaty\/core)$/.test(path) && resolved?.startsWith("http"),
     );
     expect(real.map(([path]) => path)).toEqual([]);
   });
