@@ -9,14 +9,16 @@ const LAYERS = [
 ];
 const OURS = "^(src|cluster|common|clients|load|test)/";
 const PRODUCT = "^(src|cluster|common)/";
-const PURE = "^src/(state-machine|base/(access|codec|fields|limits|topic-names))/";
+const PURE = "^src/(state-machine|base/(access|codec|fields|limits|readings|topic-names))/";
+/** The feature code that the dashboard shares with the node, and that therefore runs in browsers too. */
+const PORTABLE = "^src/base/(readings|texts)/";
 
 /** The replicated topic broker, apart from the `EXTRAS` that lie within these folders. */
 const CORE = [
   "common",
   "cluster",
   "src/(base|config|state-machine|commands|store/state|topics|replica)",
-  "src/services/(security|backup|repair|requests|trace|queues|shares)",
+  "src/services/(security|backup|repair|requests|trace|queues|shared-subscriptions)",
   "src/protocols/(listen|mqtt)",
 ];
 /** The features that are built on the core. Transactions are among them because they can complete jobs. */
@@ -52,7 +54,7 @@ module.exports = {
         path: under(CORE),
         pathNot: [under(EXTRAS), exactly([...FEATURE_LISTS, "src/replica/reading/message-reader"])],
       },
-      { path: [under(EXTRAS), exactly(["common/notification-presets"])] },
+      { path: [under(EXTRAS), exactly(["src/base/texts/notification-presets"])] },
     ),
 
     // A result must be the same on every node and every version of Node. Features name the type of the metrics.
@@ -95,8 +97,9 @@ module.exports = {
     rule(
       "clients-stand-alone",
       { path: "^clients/" },
-      { path: OURS, pathNot: "^(clients|common|src/embed)/" },
+      { path: OURS, pathNot: ["^(clients|common|src/embed)/", PORTABLE] },
     ),
+    rule("portable-code-stands-alone", { path: PORTABLE }, { pathNot: [PORTABLE, "^common/"] }),
     rule("load-stands-alone", { path: "^load/" }, { path: OURS, pathNot: "^(load|clients/js|src/embed)/" }),
     rule("the-node-needs-no-client", { path: PRODUCT, pathNot: "^src/(cli|embed)/" }, { path: "^clients/" }),
     rule("the-product-needs-no-test", { path: PRODUCT }, { path: "^(load|test)/" }),

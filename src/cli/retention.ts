@@ -10,9 +10,9 @@ import type {
 } from "../../clients/js/src/administration/retention.ts";
 import type * as Wire from "../../clients/js/src/wire.ts";
 import { formatBytes, formatSpan, quoted } from "../../common/format.ts";
-import { type Removals, removalsText, removesAny } from "../../common/removals.ts";
 import { formatDurationMs, formatExactBytes } from "../../common/units.ts";
 import { ConfigError } from "../base/errors.ts";
+import { type Removals, removalsText, removesAny } from "../base/texts/removals.ts";
 import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.ts";
 import { postponedText } from "../services/retention/rule-advice.ts";
 import { type CliCommand, type Given, jsonOption } from "./base/command.ts";

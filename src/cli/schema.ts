@@ -4,7 +4,13 @@ import { Schemas } from "../../clients/js/src/administration/schemas.ts";
 import type * as Wire from "../../clients/js/src/wire.ts";
 import { asError } from "../../common/errors.ts";
 import { escaped, quoted } from "../../common/format.ts";
-import { exampleText, parseSchema, publisherText, trialText, waitingExamples } from "../../common/schemas.ts";
+import {
+  exampleText,
+  parseSchema,
+  publisherText,
+  trialText,
+  waitingExamples,
+} from "../base/texts/schemas.ts";
 import { fileText } from "./access/read-input.ts";
 import { type CliCommand, type Given, jsonOption } from "./base/command.ts";
 import { timeText } from "./base/describe.ts";

@@ -3,7 +3,7 @@
  */
 
 import type * as Wire from "../../clients/js/src/wire.ts";
-import { NO_REMOVALS } from "../../common/removals.ts";
+import { NO_REMOVALS } from "../base/texts/removals.ts";
 import { oneOf, toggle } from "../config/kinds.ts";
 import type { CliCommand, Given } from "./base/command.ts";
 import { formatFields, timeText } from "./base/describe.ts";

@@ -29,7 +29,7 @@ import { PresenceService } from "../services/presences.ts";
 import type { QueueParts } from "../services/queues/parts.ts";
 import { Requests } from "../services/requests/requests.ts";
 import { CommandSchemaCheck } from "../services/schemas/schema-check.ts";
-import { ShareService } from "../services/shares/share-service.ts";
+import { ShareService } from "../services/shared-subscriptions/share-service.ts";
 import { OLDEST_SERVING_VERSION } from "../state-machine/cluster-version.ts";
 import type { Command } from "../state-machine/command.ts";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.ts";

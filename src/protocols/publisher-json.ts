@@ -1,5 +1,5 @@
 /** Encodes a message's publisher as JSON, which is how every protocol shows it to a reader that asks. */
-import type { PublisherFields } from "../../common/publisher-text.ts";
+import type { PublisherFields } from "../base/texts/publisher-text.ts";
 import type { Publisher } from "../state-machine/publisher.ts";
 
 /** The header that carries the publisher when the body of a response or webhook request is a raw payload. */

@@ -4,7 +4,7 @@
  * so the order is the same on every node.
  */
 
-import { Heap } from "./heap.ts";
+import { Heap } from "../../common/heap.ts";
 
 export interface Due {
   readonly number: number;

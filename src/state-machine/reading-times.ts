@@ -1,6 +1,6 @@
 /** Extracts the times by which the readings of a topic are ordered. */
-import { parseDeviceTime } from "../../common/device-time.ts";
-import type { ReadingTimes } from "../../common/reading-order.ts";
+import { parseDeviceTime } from "../base/readings/device-time.ts";
+import type { ReadingTimes } from "../base/readings/reading-order.ts";
 import type { StoredMessage } from "./message.ts";
 import { timePropertyIn } from "./message-properties.ts";
 import type { Dates } from "./stream/calendar.ts";

@@ -3,9 +3,9 @@
  * settle after each timer, and stays fast with thousands of timers.
  */
 import { setImmediate as settled } from "node:timers/promises";
+import { Heap } from "../../common/heap.ts";
 import { Scheduler } from "../../common/scheduler.ts";
 import type { Cancel, Clock } from "../../src/base/runtime/clock.ts";
-import { Heap } from "../../src/state-machine/heap.ts";
 
 const START_MS = 1_700_000_000_000;
 

@@ -3,8 +3,8 @@
 import { AUTOMATIC, FOREVER } from "../../src/base/limits/limits.ts";
 import type { MachineOptions } from "../../src/state-machine/state.ts";
 import type { FanoutLimits } from "../../src/topics/registry.ts";
-import type { Plan } from "./groups/plan.ts";
 import { MISHAPS, type Mishap } from "./idle-periods/mishaps.ts";
+import type { Plan } from "./shared-subscriptions/plan.ts";
 import type { Chance } from "./world/chance.ts";
 
 export interface Profile {

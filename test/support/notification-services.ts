@@ -1,5 +1,5 @@
 /** Mocks of ntfy, Slack, Discord and Telegram, which enforce each service's body, length and rate limits. */
-import type { PresetName } from "../../common/notification-presets.ts";
+import type { PresetName } from "../../src/base/texts/notification-presets.ts";
 import { type Call, receiver } from "./endpoints.ts";
 
 const TOKEN = "s3same-T0ken_x";

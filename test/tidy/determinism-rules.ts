@@ -18,6 +18,8 @@ export const DETERMINISTIC = [
   "src/replica/",
   "src/services/retention/",
   "src/base/codec/",
+  "src/base/readings/",
+  "src/base/texts/",
   "src/node/core.ts",
   "src/node/edge-core.ts",
   "src/node/empty-node.ts",

@@ -1,6 +1,6 @@
 /** Pure functions that format payloads for display. */
-import { withoutColours } from "../../../common/ansi.ts";
-import { isJson, JSON_TOKEN } from "../../../common/fields.ts";
+import { withoutColours } from "../../../src/base/readings/ansi.ts";
+import { isJson, JSON_TOKEN } from "../../../src/base/readings/fields.ts";
 
 const DEPTH_MAX = 20;
 const HEX_ROW_BYTES = 8;

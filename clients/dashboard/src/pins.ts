@@ -2,7 +2,7 @@
  * Pure functions that encode and decode pins. A pin is a string that describes a chart, in the URL and in
  * storage.
  */
-import { WHOLE } from "../../../common/fields.ts";
+import { WHOLE } from "../../../src/base/readings/fields.ts";
 import { factorText } from "./factor.ts";
 import { type CalendarUnit, calendarUnitNamed } from "./periods.ts";
 

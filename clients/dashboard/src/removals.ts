@@ -1,6 +1,6 @@
 /** Asks the node what an action would remove, and words the answer for a confirmation. */
 import { formatCount, formatNumber } from "../../../common/format.ts";
-import { type Removals, removalsText, removesAny } from "../../../common/removals.ts";
+import { type Removals, removalsText, removesAny } from "../../../src/base/texts/removals.ts";
 import { request } from "./api.ts";
 
 /** The timeout for a count. It is long because the node may scan all its files. */

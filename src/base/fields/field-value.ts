@@ -2,8 +2,9 @@
  * The value of one field in a message's JSON payload. It is decoded on first use and then cached, because
  * many conditions, such as `temperature < 80`, may test the same field.
  */
-import { parseNumericValue } from "../../../common/fields.ts";
+
 import { limits } from "../limits/limits.ts";
+import { parseNumericValue } from "../readings/fields.ts";
 import { plainAscii } from "./ascii.ts";
 import type { FieldCondition } from "./syntax.ts";
 import { decode, NOWHERE, OPEN_ARRAY, OPEN_OBJECT, QUOTE, stringOf } from "./tokens.ts";

@@ -8,7 +8,7 @@
  * The replicated state machine raises alarms from these fields, so all nodes must get identical results.
  * Changing the result for any payload requires a new cluster version.
  */
-import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.ts";
+import { ANALYSED_CHARACTERS_MAX } from "../readings/fields.ts";
 import { FieldValue } from "./field-value.ts";
 import { Interned } from "./interned.ts";
 import { type Elements, PathNode } from "./path-tree.ts";

@@ -1,8 +1,8 @@
 /**
  * Pure parsers for paths to payload fields, and for conditions on those fields. Simple paths have the same
- * syntax as in common/fields.ts.
+ * syntax as in src/base/readings/fields.ts.
  */
-import { isJson, parseNumericValue, WHOLE } from "../../../common/fields.ts";
+import { isJson, parseNumericValue, WHOLE } from "../readings/fields.ts";
 
 /** One step of a field path: an object key, an array index, or a condition that selects an array element. */
 export type PathStep = string | FieldCondition;

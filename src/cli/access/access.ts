@@ -3,9 +3,9 @@
  */
 
 import type * as Wire from "../../../clients/js/src/wire.ts";
-import { NO_REMOVALS, removalsText } from "../../../common/removals.ts";
 import { ANONYMOUS, EVERYONE } from "../../base/access/model.ts";
 import { ConfigError } from "../../base/errors.ts";
+import { NO_REMOVALS, removalsText } from "../../base/texts/removals.ts";
 import { path, text, toggle } from "../../config/kinds.ts";
 import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
 import { ClientFailure } from "../base/failure.ts";

@@ -2,7 +2,7 @@
 
 import type * as Wire from "../../../clients/js/src/wire.ts";
 import { formatMessageCount, formatSpan } from "../../../common/format.ts";
-import { isNoticedLater, outageText } from "../../../common/outage.ts";
+import { isNoticedLater, outageText } from "../../base/texts/outage.ts";
 import { timeText } from "../base/describe.ts";
 import { counted } from "../base/output.ts";
 import { lagText } from "../top/overview-text.ts";

@@ -2,8 +2,8 @@
 
 import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.ts";
-import { PRESET_NAMES } from "../../../common/notification-presets.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { PRESET_NAMES } from "../../base/texts/notification-presets.ts";
 import { count, oneOf, printable, type SettingKind, seconds, times, toggle } from "../../config/kinds.ts";
 import { type Given, repeatable } from "../base/command.ts";
 import { bridgeBodyOf, bridgeSettings, isBridgeAddress } from "./bridge-flags.ts";

@@ -4,8 +4,8 @@
  */
 
 import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/history/series.ts";
-import { csvText } from "../../../common/csv-text.ts";
 import { ConfigError } from "../../base/errors.ts";
+import { csvText } from "../../base/texts/csv-text.ts";
 import { isWildcard } from "../../base/topic-names/topic-name.ts";
 import { oneOf, positiveNumber, printable, toggle } from "../../config/kinds.ts";
 import { zoneNamed } from "../../config/zone.ts";

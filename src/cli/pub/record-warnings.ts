@@ -1,6 +1,7 @@
 /** Warns about timestamps in the input of `jangada pub --records` that may not have the intended effect. */
-import { parseDeviceTime } from "../../../common/device-time.ts";
+
 import { DAY_MS } from "../../../common/units.ts";
+import { parseDeviceTime } from "../../base/readings/device-time.ts";
 import { note, oneLine } from "../base/output.ts";
 
 const QUOTED_CHARACTERS_MAX = 60;

@@ -7,8 +7,8 @@ import { hasCode } from "../../../clients/js/src/base/errors.ts";
 import { shaped } from "../../../clients/js/src/base/shape.ts";
 import { json } from "../../../clients/js/src/requests/managing.ts";
 import type * as Wire from "../../../clients/js/src/wire.ts";
-import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../../common/removals.ts";
 import { ConfigError } from "../../base/errors.ts";
+import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../base/texts/removals.ts";
 import { ClientFailure } from "../base/failure.ts";
 import { sendTo } from "./api.ts";
 

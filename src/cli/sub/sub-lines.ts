@@ -3,9 +3,9 @@
  * placeholders.
  */
 
-import { withoutColours } from "../../../common/ansi.ts";
-import { describePublisher } from "../../../common/publisher-text.ts";
 import { ConfigError } from "../../base/errors.ts";
+import { withoutColours } from "../../base/readings/ansi.ts";
+import { describePublisher } from "../../base/texts/publisher-text.ts";
 import { oneLine } from "../base/output.ts";
 import { payloadIn, recordLine } from "../pub/records.ts";
 import type { PrintedRecord } from "./stream.ts";

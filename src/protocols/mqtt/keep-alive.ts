@@ -3,8 +3,9 @@
  * connections share one timer. A client's next check is rescheduled only when it is due, so a packet only has
  * to update a timestamp.
  */
+
+import { Heap } from "../../../common/heap.ts";
 import type { Cancel, Clock } from "../../base/runtime/clock.ts";
-import { Heap } from "../../state-machine/heap.ts";
 
 /** The multiple of its keep-alive interval for which a client may be silent. */
 const GRACE = 1.5;

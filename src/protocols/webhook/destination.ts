@@ -5,8 +5,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { unescape as percentDecoded } from "node:querystring";
-import { completeAddress, type PresetName, presetOfAddress } from "../../../common/notification-presets.ts";
 import { JangadaError } from "../../base/errors.ts";
+import { completeAddress, type PresetName, presetOfAddress } from "../../base/texts/notification-presets.ts";
 import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.ts";
 import { invalidAddress, presetUrl, telegramChat } from "./preset-address.ts";
 

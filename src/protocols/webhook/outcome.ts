@@ -1,6 +1,6 @@
 /** Classifies a webhook's response or network error as a delivery outcome. */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
-import { type Preset, presetOfAddress } from "../../../common/notification-presets.ts";
+import { type Preset, presetOfAddress } from "../../base/texts/notification-presets.ts";
 import type { PushOutcome } from "../../services/consumers/sender.ts";
 import { RefusedAddress } from "../dial/addresses.ts";
 import { masked } from "./destination.ts";

@@ -1,6 +1,7 @@
 /** Validates the address of a notification service. Errors never quote it, because it contains a token. */
-import { PRESETS, type PresetName, presetOfAddress } from "../../../common/notification-presets.ts";
+
 import { invalid, type JangadaError } from "../../base/errors.ts";
+import { PRESETS, type PresetName, presetOfAddress } from "../../base/texts/notification-presets.ts";
 
 /** Matches the query parameters that would replace a notification's text, or interpret it as markup. */
 const TEXT_PARAMETER = /^(x-)?(tpl|template|m|message|md|markdown|text|parse_mode)$/i;

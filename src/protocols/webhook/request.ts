@@ -1,6 +1,6 @@
 /** Builds the HTTP request for a webhook delivery, signed according to Standard Webhooks 1.0.0. */
 import { createHash, createHmac } from "node:crypto";
-import { PRESETS, type Preset } from "../../../common/notification-presets.ts";
+import { PRESETS, type Preset } from "../../base/texts/notification-presets.ts";
 import type { Push } from "../../services/consumers/sender.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import { PUBLISHER_HEADER, publisherJson } from "../publisher-json.ts";

@@ -3,7 +3,7 @@
  * share. The next flow is the one whose request would end first if all were served at once at their shares, so a small
  * request overtakes large ones without starving them.
  */
-import { Heap } from "../../state-machine/heap.ts";
+import { Heap } from "../../../common/heap.ts";
 
 /** One claim to a share. Its times are virtual, and count the work that each waiting flow of its level has had. */
 export class Flow {

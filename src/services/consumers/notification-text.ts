@@ -1,7 +1,7 @@
 /** Writes the text of one notification about several messages, within the service's length limit. */
 import { formatCount } from "../../../common/format.ts";
-import type { Preset } from "../../../common/notification-presets.ts";
-import { takenAtMs } from "../../../common/reading-order.ts";
+import { takenAtMs } from "../../base/readings/reading-order.ts";
+import type { Preset } from "../../base/texts/notification-presets.ts";
 import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.ts";
 import { CURRENT_MS_MAX, sanitize } from "../../state-machine/alarms/alarm-message.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";

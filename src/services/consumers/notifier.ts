@@ -5,10 +5,11 @@
  * Jobs stay leased until the service has accepted their notification. That keeps each topic's changes in
  * order, and after a failover the next leader sends whatever was waiting.
  */
-import type { Preset } from "../../../common/notification-presets.ts";
+
 import { limits } from "../../base/limits/limits.ts";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.ts";
 import type { Cancel } from "../../base/runtime/clock.ts";
+import type { Preset } from "../../base/texts/notification-presets.ts";
 import { isRaising } from "../../state-machine/alarms/alarm-message.ts";
 import type { JobAcknowledgement } from "../../state-machine/command.ts";
 import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.ts";

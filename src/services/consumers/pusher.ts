@@ -5,7 +5,7 @@
  * assigns the consumer's messages to this process, including those that the previous owner had not finished.
  * Late acknowledgements from that owner are ignored.
  */
-import { PRESETS, type PresetName } from "../../../common/notification-presets.ts";
+import { PRESETS, type PresetName } from "../../base/texts/notification-presets.ts";
 import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.ts";
 import { isSameOwner } from "../../state-machine/effects.ts";
 import { submit } from "../queues/parts.ts";

@@ -2,8 +2,9 @@
  * The interface for delivering one message to a push consumer's destination. The caller handles retries,
  * ordering and outages.
  */
-import type { PresetName } from "../../../common/notification-presets.ts";
+
 import type { Cancel } from "../../base/runtime/clock.ts";
+import type { PresetName } from "../../base/texts/notification-presets.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import type { Dates } from "../../state-machine/stream/calendar.ts";
 

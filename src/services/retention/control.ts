@@ -1,6 +1,6 @@
 /** The interface through which operators query a member about retention. */
 
-import type { Removals } from "../../../common/removals.ts";
+import type { Removals } from "../../base/texts/removals.ts";
 import type { Retention, RetentionChange, RetentionRule } from "../../state-machine/command.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
 import type { RULE_STATES } from "../overview/base/report.ts";

@@ -3,8 +3,8 @@
  * session or consumer needs it, so removing that reader, or moving it on, removes the message too.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
 import type { Scheduler } from "../../../common/scheduler.ts";
+import { NO_REMOVALS, type Removals } from "../../base/texts/removals.ts";
 import { intersection } from "../../state-machine/consumers/consumer-permissions.ts";
 import { deadTopicOf } from "../../state-machine/consumers/consumer-view.ts";
 import type { BacklogCursor } from "../../state-machine/holdings.ts";

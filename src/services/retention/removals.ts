@@ -3,9 +3,9 @@
  * here, so that the command line and the dashboard cannot disagree or overlook a kind of message.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
 import { systemScheduler } from "../../../common/scheduler.ts";
 import { JangadaError } from "../../base/errors.ts";
+import { NO_REMOVALS, type Removals } from "../../base/texts/removals.ts";
 import { importedTopicOf, isImportedTopic } from "../../base/topic-names/imported-topic.ts";
 import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.ts";
 import type { NodeBroker, TopicView } from "../../replica/broker.ts";

@@ -6,10 +6,10 @@
  * which does the rejecting.
  */
 
-import { NO_REMOVALS, type Removals } from "../../../common/removals.ts";
 import { JangadaError } from "../../base/errors.ts";
 import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../base/runtime/clock.ts";
+import { NO_REMOVALS, type Removals } from "../../base/texts/removals.ts";
 import { candidatesFor } from "../../base/topic-names/filter-candidates.ts";
 import { filterMatches } from "../../base/topic-names/topic-name.ts";
 import type {

@@ -1,10 +1,10 @@
 /** Derives what became of a message at a shared subscription whose filter matches its topic. */
-import { endCauseText } from "../../../common/group-texts.ts";
+import { endCauseText } from "../../base/texts/shared-subscriptions.ts";
 import { filterMatches, isFinalDeadTopic } from "../../base/topic-names/topic-name.ts";
 import { findDrop } from "../../state-machine/drops.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
-import { isInBacklog, isStuck, isWithheld } from "../shares/group-status.ts";
+import { isInBacklog, isStuck, isWithheld } from "../shared-subscriptions/group-status.ts";
 import {
   dropped,
   hasExpiredEverywhere,

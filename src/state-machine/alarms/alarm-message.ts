@@ -3,9 +3,9 @@
  * nothing here may depend on the locale or the Unicode version.
  */
 
-import { unitOf } from "../../../common/measures.ts";
-import { isNoValue } from "../../../common/no-value.ts";
 import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.ts";
+import { unitOf } from "../../base/readings/measures.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.ts";
 import { hashText } from "../hash.ts";
 import type { Watch } from "./alarm-rule.ts";

@@ -21,9 +21,10 @@
  *
  * Kinds 1 to 3 take their NUMBER from the same counter, so their keys never collide.
  */
-import { ReadingOrder } from "../../../common/reading-order.ts";
+
 import type { ByteReader } from "../../base/codec/byte-reader.ts";
 import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { ReadingOrder } from "../../base/readings/reading-order.ts";
 import { AlarmRule, PHASES, Watch } from "./alarm-rule.ts";
 import { readAlarmSettings, writeAlarmSettings } from "./codec.ts";
 import { FieldHistory } from "./field-history.ts";

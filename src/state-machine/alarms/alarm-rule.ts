@@ -1,5 +1,5 @@
 /** Holds the state of one alarm rule and of each topic that it watches. */
-import type { ReadingOrder } from "../../../common/reading-order.ts";
+import type { ReadingOrder } from "../../base/readings/reading-order.ts";
 import type { AlarmSettings } from "./commands.ts";
 import { Criteria } from "./criteria.ts";
 import type { FieldHistory } from "./field-history.ts";

@@ -3,7 +3,7 @@
  * so all nodes raise and clear the same alarms at the same log entry.
  */
 
-import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.ts";
+import { delayedTimeOf, type ReadingTimes } from "../../base/readings/reading-order.ts";
 import { filterMatches } from "../../base/topic-names/topic-name.ts";
 import type { StoredMessage } from "../message.ts";
 import { readingTimesOf } from "../reading-times.ts";

@@ -3,8 +3,6 @@
  * the payload field scanner must behave identically on all nodes.
  */
 
-import { convertUnit, unitOf } from "../../../common/measures.ts";
-import { isNoValue } from "../../../common/no-value.ts";
 import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.ts";
 import type { FieldLookup } from "../../base/fields/scanner.ts";
 import {
@@ -16,6 +14,8 @@ import {
   parseCondition,
   parseField,
 } from "../../base/fields/syntax.ts";
+import { convertUnit, unitOf } from "../../base/readings/measures.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import {
   CLIENTS_PREFIX,
   isConsumerName,

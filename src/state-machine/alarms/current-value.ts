@@ -1,6 +1,7 @@
 /** Tracks a watched topic's current value and its unit, or that it has none. Added in cluster version 12. */
-import { isNoValue } from "../../../common/no-value.ts";
+
 import { FieldValue } from "../../base/fields/field-value.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import { UNUSABLE_VALUES_SINCE } from "../replay-rules.ts";
 import type { Watch } from "./alarm-rule.ts";
 import type { AlarmStorage } from "./alarm-storage.ts";

@@ -1,5 +1,5 @@
 /** Keeps late readings from raising or clearing an alarm. */
-import { ReadingOrder, type ReadingTimes } from "../../../common/reading-order.ts";
+import { ReadingOrder, type ReadingTimes } from "../../base/readings/reading-order.ts";
 import type { Watch } from "./alarm-rule.ts";
 import type { AlarmStorage } from "./alarm-storage.ts";
 import type { AlarmReading } from "./commands.ts";

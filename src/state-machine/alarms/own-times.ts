@@ -2,7 +2,7 @@
  * Measures an alarm's duration between the own times of readings, so that a device that uploads its backlog in
  * seconds still raises the alarm. Added in cluster version 12.
  */
-import type { ReadingTimes } from "../../../common/reading-order.ts";
+import type { ReadingTimes } from "../../base/readings/reading-order.ts";
 import type { Watch } from "./alarm-rule.ts";
 import type { AlarmStorage } from "./alarm-storage.ts";
 import type { AlarmReading } from "./commands.ts";

@@ -2,7 +2,7 @@
  * The collections that every job passes through on every node: the jobs that are ready, and those that are
  * leased. In the usual case, adding and removing a job takes constant time and computes no hash.
  */
-import { Heap } from "../heap.ts";
+import { Heap } from "../../../common/heap.ts";
 
 interface Listed {
   readonly number: number;

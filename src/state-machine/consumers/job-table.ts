@@ -2,8 +2,9 @@
  * The jobs of one consumer, indexed by state. The indexes are derived from the jobs, so only the jobs are
  * stored. Every operation except a rebuild stays fast with a million waiting jobs.
  */
+
+import { Heap } from "../../../common/heap.ts";
 import { COSTS, textCost } from "../footprint.ts";
-import { Heap } from "../heap.ts";
 import type { JobSource } from "./commands.ts";
 import type { ConsumerJob } from "./consumer-view.ts";
 import { JobList, OldestFirst } from "./job-lists.ts";

@@ -12,8 +12,9 @@
  * Nothing here is stored. It is an index over the backlog and the unacknowledged messages, which have their
  * keys, and so it takes memory only for keys that have such a message.
  */
+
+import { Heap } from "../../../common/heap.ts";
 import { avalanche, hashText } from "../hash.ts";
-import { Heap } from "../heap.ts";
 import type { Audience } from "./audiences.ts";
 import type { SharedMember } from "./shared-member.ts";
 import type { UnassignedMessage } from "./shared-records.ts";

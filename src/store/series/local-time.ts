@@ -2,9 +2,10 @@
  * Converts times to and from one time zone, and parses the timestamps that devices send. This module does no
  * I/O.
  */
-import { parseDeviceTime } from "../../../common/device-time.ts";
+
 import { lowerBound } from "../../../common/search.ts";
 import { DAY_MS } from "../../../common/units.ts";
+import { parseDeviceTime } from "../../base/readings/device-time.ts";
 import { beforeClockChange, occurrencesIn, offsetMs, type Zone } from "../../config/zone.ts";
 
 const CACHED_DAYS_MAX = 20_000;

@@ -1,10 +1,11 @@
 /** Builds the hints and warnings that explain the result of a time series. The functions are pure. */
-import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.ts";
+
 import { formatSpan } from "../../../common/format.ts";
-import { isNoValue } from "../../../common/no-value.ts";
 import { formatExactBytes } from "../../../common/units.ts";
 import { textAt } from "../../base/fields/scanner.ts";
 import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.ts";
+import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../base/readings/fields.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import type { CounterEvent, CounterEvents, CounterFindings } from "./counter.ts";
 import type { CounterOptions, Meter } from "./counter-rules.ts";
 import type { Silence } from "./held-values.ts";

@@ -2,10 +2,11 @@
  * Extracts the readings from pages of a topic's messages. For a long time series this runs as a maintenance
  * task, over millions of messages, so the usual message costs no string and no copy.
  */
-import { fromUnixTime } from "../../../common/device-time.ts";
-import { convertUnit } from "../../../common/measures.ts";
+
 import { meets } from "../../base/fields/field-value.ts";
 import { type FieldCondition, type FieldPath, isSamePath } from "../../base/fields/syntax.ts";
+import { fromUnixTime } from "../../base/readings/device-time.ts";
+import { convertUnit } from "../../base/readings/measures.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import { type FieldValues, LayoutScanner } from "./layout-scanner.ts";
 import { MessageView } from "./message-view.ts";

@@ -1,10 +1,11 @@
 /** Describes which readings (timestamped numbers) a query takes from messages, and which it leaves out. */
-import { isNoValue } from "../../../common/no-value.ts";
+
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.ts";
 import type { FieldValue } from "../../base/fields/field-value.ts";
 import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.ts";
 import type { FieldCondition, FieldPath } from "../../base/fields/syntax.ts";
 import { OPEN_OBJECT } from "../../base/fields/tokens.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import { timePropertyIn, wholeTimePropertyIn } from "../../state-machine/message-properties.ts";
 import type { Dates } from "../../state-machine/stream/calendar.ts";

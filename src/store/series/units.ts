@@ -1,6 +1,7 @@
 /** Reads the units of readings such as `950 W`, so that a time series never mixes them. The functions are pure. */
-import { unitOf } from "../../../common/measures.ts";
+
 import type { FieldValue } from "../../base/fields/field-value.ts";
+import { unitOf } from "../../base/readings/measures.ts";
 
 /** A unit, and the time of its latest reading in the queried period. That is -1 if it occurs only outside. */
 export interface SeenUnit {

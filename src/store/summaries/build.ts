@@ -1,10 +1,10 @@
 /** The maintenance task that cuts a topic's messages into pages, and computes the statistics of each. */
 
-import { parseDeviceTime } from "../../../common/device-time.ts";
-import { flattenJsonFields, parseNumericValue } from "../../../common/fields.ts";
-import { isNoValue } from "../../../common/no-value.ts";
 import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.ts";
 import { type FieldPath, parseFieldPath } from "../../base/fields/syntax.ts";
+import { parseDeviceTime } from "../../base/readings/device-time.ts";
+import { flattenJsonFields, parseNumericValue } from "../../base/readings/fields.ts";
+import { isNoValue } from "../../base/readings/no-value.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import { type BlockList, listedMessages } from "../messages/reading/series-scan.ts";
 import type { StorePorts } from "../messages/segments/segment-catalog.ts";

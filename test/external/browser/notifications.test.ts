@@ -1,6 +1,6 @@
 /** Tests setting up alarm notifications in the dashboard. They are sent to mocks of the services. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES } from "../../../src/base/texts/notification-presets.ts";
 import { receiver } from "../../support/endpoints.ts";
 import { notificationService } from "../../support/notification-services.ts";
 import { adminPages } from "./admin-page.ts";

@@ -1,6 +1,6 @@
 /** Runs the notification commands of docs/devices/alarms.md in one shell, with a mock in place of each service. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES } from "../../../src/base/texts/notification-presets.ts";
 import { notificationService } from "../../support/notification-services.ts";
 import { readText } from "../../tidy/source.ts";
 import { commandsIn, textUnder } from "./doc-commands.ts";

@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/history/series.ts";
-import { numericFieldsOf, parseNumericValue } from "../../../common/fields.ts";
+import { numericFieldsOf, parseNumericValue } from "../../../src/base/readings/fields.ts";
 import { HistoryReads } from "../../../src/protocols/http/history/history-reads.ts";
 import { fieldPathOf } from "../../../src/protocols/http/history/series-query.ts";
 import { POINTS_MAX } from "../../../src/store/series/grid.ts";

@@ -1,6 +1,6 @@
 /** Tests webhook presets (the formats of notification services such as Telegram) and test messages, with mock services. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES, PRESETS } from "../../../src/base/texts/notification-presets.ts";
 import type { ServeConfig } from "../../../src/config/config.ts";
 import { autoClose } from "../../support/cleanup.ts";
 import { isSigned, receiver } from "../../support/endpoints.ts";

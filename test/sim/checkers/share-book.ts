@@ -12,7 +12,7 @@ import type {
 } from "../../../src/state-machine/command.ts";
 import type { CommandResult } from "../../../src/state-machine/effects.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
-import { KeyBook } from "../ordered-shares/key-book.ts";
+import { KeyBook } from "../shared-subscriptions/ordered/key-book.ts";
 import type { World } from "../world/world.ts";
 import type { Ledger } from "./ledger.ts";
 import type { Stay } from "./session-book.ts";

@@ -1,5 +1,5 @@
 /** Deliberate bugs in the backlog, the permissions and the dead letters of shared subscriptions. The mode `groups` must detect each. */
-import { oneGroup } from "../groups/conditions.ts";
+import { oneGroup } from "../shared-subscriptions/conditions.ts";
 import { edit, type Mutant } from "./mutant.ts";
 
 const SHARES = "src/state-machine/shared-subscriptions";

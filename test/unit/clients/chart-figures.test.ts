@@ -12,8 +12,8 @@ import { barLabelTimes, readingLine, stateLine } from "../../../clients/dashboar
 import { loadChartData } from "../../../clients/dashboard/src/topic/series.ts";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.ts";
 import { whenOf } from "../../../clients/dashboard/src/topic/time-labels.ts";
-import { isMeasurement } from "../../../common/changing-fields.ts";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.ts";
+import { isMeasurement } from "../../../src/base/readings/changing-fields.ts";
 import { linesAs } from "../../../src/cli/sub/sub-lines.ts";
 
 const DAY_MS = 86_400_000;

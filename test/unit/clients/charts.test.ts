@@ -12,9 +12,9 @@ import {
   type Vertex,
 } from "../../../clients/dashboard/src/topic/lines.ts";
 import { loadChartData, type ReadSeries } from "../../../clients/dashboard/src/topic/series.ts";
-import { changingPaths, sortByInterest } from "../../../common/changing-fields.ts";
-import { numericFieldsOf, WHOLE } from "../../../common/fields.ts";
-import { rasterOf } from "../../../common/raster.ts";
+import { changingPaths, sortByInterest } from "../../../src/base/readings/changing-fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../src/base/readings/fields.ts";
+import { rasterOf } from "../../../src/base/readings/raster.ts";
 
 it.each([
   ["temperature", { battery: 97, humidity: 40, temperature: 20 }, { humidity: 41, temperature: 21 }],

@@ -5,8 +5,8 @@ import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dash
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.ts";
 import { parsePin } from "../../../clients/dashboard/src/pins.ts";
 import { unavailableFields } from "../../../clients/dashboard/src/topic/current.ts";
-import { numericFieldsOf, WHOLE } from "../../../common/fields.ts";
 import { FieldScanner } from "../../../src/base/fields/scanner.ts";
+import { numericFieldsOf, WHOLE } from "../../../src/base/readings/fields.ts";
 import { isConsumerName } from "../../../src/base/topic-names/topic-name.ts";
 import { Criteria } from "../../../src/state-machine/alarms/criteria.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";

@@ -7,7 +7,12 @@ import { MessageList } from "../../../clients/dashboard/src/topic/feed.ts";
 import { topicWithin } from "../../../clients/dashboard/src/topic/filters.ts";
 import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.ts";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.ts";
-import { flattenJsonFields, numericFieldsOf, parseNumericValue, WHOLE } from "../../../common/fields.ts";
+import {
+  flattenJsonFields,
+  numericFieldsOf,
+  parseNumericValue,
+  WHOLE,
+} from "../../../src/base/readings/fields.ts";
 
 describe("the fields of a payload", () => {
   it("are listed by path, with numbers exactly as published", () => {

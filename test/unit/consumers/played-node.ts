@@ -2,10 +2,10 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
-import type { PresetName } from "../../../common/notification-presets.ts";
 import type { Identity } from "../../../src/base/access/model.ts";
 import type { ErrorCode } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/base/runtime/logger.ts";
+import type { PresetName } from "../../../src/base/texts/notification-presets.ts";
 import { ConsumerService } from "../../../src/services/consumers/consumer-service.ts";
 import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.ts";
 import type { RunBridge } from "../../../src/services/consumers/pusher.ts";

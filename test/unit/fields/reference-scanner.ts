@@ -2,9 +2,10 @@
  * The scanner of release 1.0.0, which searched a payload once for each path. Alarms are replicated
  * decisions, so the present scanner must give the same results. Do not change this file.
  */
-import { ANALYSED_CHARACTERS_MAX, parseNumericValue } from "../../../common/fields.ts";
+
 import type { FieldCondition, FieldPath } from "../../../src/base/fields/syntax.ts";
 import { limits } from "../../../src/base/limits/limits.ts";
+import { ANALYSED_CHARACTERS_MAX, parseNumericValue } from "../../../src/base/readings/fields.ts";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 const QUOTE = codeOf('"');

@@ -1,10 +1,10 @@
 /** Tests that the JSON field scanner, which finds many paths in one scan, gives the same results as release 1.0.0. */
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.ts";
 import { comparableOf, meets } from "../../../src/base/fields/field-value.ts";
 import { FieldScanner } from "../../../src/base/fields/scanner.ts";
 import { parseCondition, parseField } from "../../../src/base/fields/syntax.ts";
+import { ANALYSED_CHARACTERS_MAX } from "../../../src/base/readings/fields.ts";
 import { sample } from "../../support/effort.ts";
 import * as reference from "./reference-scanner.ts";
 

@@ -1,8 +1,8 @@
 /** Tests the stored formats of cluster version 9, which every later build must read. */
 
 import { describe, expect, it } from "vitest";
-import { PRESETS } from "../../../common/notification-presets.ts";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.ts";
+import { PRESETS } from "../../../src/base/texts/notification-presets.ts";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.ts";
 import { ANY_SUFFIX } from "../../../src/base/topic-names/topic-name.ts";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";

@@ -1,7 +1,7 @@
 /** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { outageText } from "../../../common/outage.ts";
 import { TRANSPORT_ERRORS } from "../../../src/base/connection-errors.ts";
+import { outageText } from "../../../src/base/texts/outage.ts";
 import { adviceOn } from "../../../src/services/overview/clients/advice.ts";
 import { diagnose } from "../../../src/services/overview/clients/client-state.ts";
 import {

@@ -5,7 +5,7 @@ import { GroupEndings } from "../../../src/services/overview/health/group-ending
 import { groupProblems } from "../../../src/services/overview/health/groups.ts";
 import { HOUR_MS, SLOW } from "../../../src/services/overview/health/problems.ts";
 import type { MachineOptions } from "../../../src/state-machine/machine.ts";
-import { GROUP, World } from "../groups/world.ts";
+import { GROUP, World } from "../shared-subscriptions/world.ts";
 
 const many = (topic: string): string[] => Array.from({ length: SLOW.messages + 10 }, () => topic);
 const KEEP = { kind: "put-group", ...GROUP, workers: null, seek: null } as const;

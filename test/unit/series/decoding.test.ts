@@ -1,11 +1,11 @@
 /** Tests that the fast decoders for fields and timestamps give the same results as the general decoders. */
 import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
-import { fromUnixTime, parseDeviceTime } from "../../../common/device-time.ts";
 import { FieldValue, meets } from "../../../src/base/fields/field-value.ts";
 import { FieldScanner } from "../../../src/base/fields/scanner.ts";
 import { parseCondition } from "../../../src/base/fields/syntax.ts";
 import { stringOf } from "../../../src/base/fields/tokens.ts";
+import { fromUnixTime, parseDeviceTime } from "../../../src/base/readings/device-time.ts";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,

@@ -1,6 +1,6 @@
 /** Tests the calendar arithmetic with which alarms parse timestamps, because the state machine may not use `Date`. */
 import { expect, it } from "vitest";
-import { parseDeviceTime } from "../../../common/device-time.ts";
+import { parseDeviceTime } from "../../../src/base/readings/device-time.ts";
 
 it.each([1974, 2000, 2023, 2024, 2100, 2401])(
   "parseDeviceTime agrees with Date on the valid and invalid days of %i",

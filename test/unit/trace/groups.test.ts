@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { traceShared } from "../../../src/services/trace/shared-trace.ts";
 import { type TraceSource, wordingOf } from "../../../src/services/trace/verdict.ts";
-import { World } from "../groups/world.ts";
+import { World } from "../shared-subscriptions/world.ts";
 import { close, open, subscribe } from "../state-machine/session-script.ts";
 import { brief, Stage } from "./stage.ts";
 

@@ -1,5 +1,5 @@
 /** A node with alarm rules and a webhook to a mock notification service, on a manual clock. */
-import type { PresetName } from "../../../common/notification-presets.ts";
+import type { PresetName } from "../../../src/base/texts/notification-presets.ts";
 import { replaceConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.ts";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.ts";
 import { propertyHeaders } from "../../../src/protocols/http/message/properties.ts";

@@ -1,6 +1,6 @@
 /** Tests alarm notifications from the state machine to a mock service, on a manual clock. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES } from "../../../src/base/texts/notification-presets.ts";
 import { patchConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.ts";
 import { serviceModel } from "../../support/notification-services.ts";
 import { publishOf } from "../commands/arbitrary-command.ts";

@@ -1,6 +1,6 @@
 /** Tests notification service URLs in the forms that people paste. They are only parsed, never requested. */
 import { expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../src/base/texts/notification-presets.ts";
 import {
   describeDestination,
   type GivenDestination,

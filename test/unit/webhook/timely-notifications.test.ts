@@ -1,6 +1,6 @@
 /** Tests that a notification is true when it is read: its age, flapping, and rejected credentials. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.ts";
+import { PRESET_NAMES, PRESETS } from "../../../src/base/texts/notification-presets.ts";
 import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.ts";
 import { StalledConsumers } from "../../../src/services/overview/health/stalled-consumers.ts";
 import type { Command } from "../../../src/state-machine/command.ts";

@@ -4,8 +4,8 @@
  */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
 import { formatNumber } from "../../../../common/format.ts";
+import { numericFieldsOf, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type { AlarmChange, AlarmRule, HistoryPage } from "../../../js/src/wire.ts";
 import { read } from "../api.ts";
 import { Field, type FieldProps, Form, type Values, valuesOf } from "../form.tsx";

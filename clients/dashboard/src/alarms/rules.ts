@@ -2,10 +2,11 @@
  * Pure functions that build an alarm rule from form input, describe it in words, and derive chart thresholds
  * from it.
  */
-import { parseNumericValue, WHOLE } from "../../../../common/fields.ts";
+
 import { formatNumber } from "../../../../common/format.ts";
-import { convertUnit, unitOf } from "../../../../common/measures.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
+import { parseNumericValue, WHOLE } from "../../../../src/base/readings/fields.ts";
+import { convertUnit, unitOf } from "../../../../src/base/readings/measures.ts";
+import { isNoValue } from "../../../../src/base/readings/no-value.ts";
 import type { Alarm, AlarmRule, AlarmSettings } from "../../../js/src/wire.ts";
 import { converted } from "../factor.ts";
 import { overlaps } from "../permissions.ts";

@@ -1,7 +1,7 @@
 /** The buttons that open the form of an alarm rule: below a chart, and in the list of rules. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type { AlarmRule, Envelope } from "../../../js/src/wire.ts";
 import { SavedRule } from "../consumers/notifications.tsx";
 import { Dialog } from "../dialog.tsx";

@@ -2,8 +2,8 @@
  * Pure functions that suggest charts for the home page when few are pinned, from the rows that the topic tree
  * has already loaded. A suggestion is a number that changes, and is not an id or a time.
  */
-import { isMeasurement } from "../../../../common/changing-fields.ts";
-import { parseNumericValue, WHOLE } from "../../../../common/fields.ts";
+import { isMeasurement } from "../../../../src/base/readings/changing-fields.ts";
+import { parseNumericValue, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type { TreeRow } from "../../../js/src/wire.ts";
 import { ALARMS_PREFIX } from "../alarms/rules.ts";
 import { parsePin, pinOf } from "../pins.ts";

@@ -3,7 +3,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type { ImportedTopicPage } from "../../../js/src/wire.ts";
 import { ChartFoot } from "../alarms/chart-rules.tsx";
 import { read } from "../api.ts";

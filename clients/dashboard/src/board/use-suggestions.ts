@@ -1,7 +1,7 @@
 /** Finds the charts to suggest, reading the recent messages of topics whose payload is a plain number. */
 import type { Identity } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { parseNumericValue } from "../../../../common/fields.ts";
+import { parseNumericValue } from "../../../../src/base/readings/fields.ts";
 import type { TreeRow } from "../../../js/src/wire.ts";
 import { mayReadTopic } from "../permissions.ts";
 import { parsePin } from "../pins.ts";

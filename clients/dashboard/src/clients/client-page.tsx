@@ -5,7 +5,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.ts";
-import { isNoticedLater } from "../../../../common/outage.ts";
+import { isNoticedLater } from "../../../../src/base/texts/outage.ts";
 import { ageOf, formatRate, LAG } from "../columns.tsx";
 import { Grid } from "../grid.tsx";
 import { Prose } from "../prose.tsx";

@@ -1,7 +1,7 @@
 /** The connects, disconnects and refusals on a client's page. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.ts";
-import { outageText } from "../../../../common/outage.ts";
+import { outageText } from "../../../../src/base/texts/outage.ts";
 import type { ClientEvent, ClientReport } from "./api.ts";
 import { isRefusal, Sentences, Time, timeOf } from "./parts.tsx";
 

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes } from "../../../../common/format.ts";
-import { describePublisher } from "../../../../common/publisher-text.ts";
+import { describePublisher } from "../../../../src/base/texts/publisher-text.ts";
 import { hashOf, type Route } from "../route.ts";
 import { usePolled } from "../use-polled.ts";
 import { DELIVERY_STATES, type Delivery, type DeliveryState, type Trace, traceOf } from "./api.ts";

@@ -1,7 +1,7 @@
 /** The list of notifications (webhooks that send alarms), and their status for one alarm rule. */
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
-import { PLAIN_WEBHOOK, PRESETS } from "../../../../common/notification-presets.ts";
+import { PLAIN_WEBHOOK, PRESETS } from "../../../../src/base/texts/notification-presets.ts";
 import { Dialog } from "../dialog.tsx";
 import { type Column, Grid } from "../grid.tsx";
 import { Name } from "../name.tsx";

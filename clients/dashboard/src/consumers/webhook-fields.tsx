@@ -1,14 +1,14 @@
 /** The fields of the form that adds or edits a webhook, with the button that sends a test. */
 import type { VNode } from "preact";
 import { useId, useRef, useState } from "preact/hooks";
+import { formatDurationMs } from "../../../../common/units.ts";
 import {
   PLAIN_WEBHOOK,
   PRESET_NAMES,
   PRESETS,
   type PresetName,
   presetOfAddress,
-} from "../../../../common/notification-presets.ts";
-import { formatDurationMs } from "../../../../common/units.ts";
+} from "../../../../src/base/texts/notification-presets.ts";
 import { noteAction } from "../double-click.ts";
 import { Field, valuesOf } from "../form.tsx";
 import { Prose } from "../prose.tsx";

@@ -1,6 +1,7 @@
 /** Pure functions that turn the values of the webhook form into a request. */
-import { PRESET_NAMES, type PresetName } from "../../../../common/notification-presets.ts";
+
 import { readDuration } from "../../../../common/units.ts";
+import { PRESET_NAMES, type PresetName } from "../../../../src/base/texts/notification-presets.ts";
 import type { ConsumerChange, WebhookTest } from "../../../js/src/wire.ts";
 
 type Values = (field: string) => string;

@@ -4,7 +4,7 @@
  */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { exampleText, parseSchema, waitingExamples } from "../../../../common/schemas.ts";
+import { exampleText, parseSchema, waitingExamples } from "../../../../src/base/texts/schemas.ts";
 import { Dialog } from "../dialog.tsx";
 import { assertConfirmed, Form, type Values, valuesOf } from "../form.tsx";
 import { useRunAction } from "../notice.tsx";

@@ -1,7 +1,7 @@
 /** Tries a schema on the stored messages, and shows the result. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { exampleText, type Trial, trialText } from "../../../../common/schemas.ts";
+import { exampleText, type Trial, trialText } from "../../../../src/base/texts/schemas.ts";
 import { jangada } from "../api.ts";
 import { Dialog } from "../dialog.tsx";
 import { Prose } from "../prose.tsx";

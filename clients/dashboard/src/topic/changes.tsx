@@ -1,8 +1,8 @@
 /** Shows what changed from one message of a topic to the next. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { withoutColours } from "../../../../common/ansi.ts";
 import { formatBytes, formatNumber } from "../../../../common/format.ts";
+import { withoutColours } from "../../../../src/base/readings/ansi.ts";
 import { type Change, differenceOf, sharedEnds, stepOf } from "./diff.ts";
 import { cut } from "./message.tsx";
 import type { Stored } from "./pages.ts";

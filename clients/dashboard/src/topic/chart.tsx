@@ -1,7 +1,7 @@
 /** A chart of payload fields, for a single topic or for all topics that match a filter. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { numericFieldsOf, parseNumericValue } from "../../../../common/fields.ts";
+import { numericFieldsOf, parseNumericValue } from "../../../../src/base/readings/fields.ts";
 import { converted } from "../factor.ts";
 import { calendarSpan, parsePeriod, type Span } from "../periods.ts";
 import { barUnitOf, type ChartSpec, hasBars, pinOf } from "../pins.ts";

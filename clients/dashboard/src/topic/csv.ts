@@ -1,6 +1,7 @@
 /** Pure functions that write a chart's data as a CSV file for spreadsheets. */
-import { csvText } from "../../../../common/csv-text.ts";
-import { WHOLE } from "../../../../common/fields.ts";
+
+import { WHOLE } from "../../../../src/base/readings/fields.ts";
+import { csvText } from "../../../../src/base/texts/csv-text.ts";
 import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.ts";
 import type { ChartSpec, Kind } from "../pins.ts";
 import type { Range } from "../ranges.ts";

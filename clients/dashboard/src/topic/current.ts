@@ -1,13 +1,13 @@
 /** Finds a topic's current value, which is not its last message if that is a late reading. */
-import { parseDeviceTime } from "../../../../common/device-time.ts";
-import { flattenJsonFields } from "../../../../common/fields.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
+import { parseDeviceTime } from "../../../../src/base/readings/device-time.ts";
+import { flattenJsonFields } from "../../../../src/base/readings/fields.ts";
+import { isNoValue } from "../../../../src/base/readings/no-value.ts";
 import {
   type ReadingTimes,
   SEARCHED_MESSAGES_MAX,
   takenAtMs,
   withoutLate,
-} from "../../../../common/reading-order.ts";
+} from "../../../../src/base/readings/reading-order.ts";
 import { type ChartSpec, chartedFields } from "../pins.ts";
 import { countWithin, newestPage, type ReadPage, type Stored, weightOf } from "./pages.ts";
 

@@ -1,5 +1,5 @@
 /** Pure functions that compare two payloads: field by field for JSON, and line by line otherwise. */
-import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../common/fields.ts";
+import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../src/base/readings/fields.ts";
 
 /**
  * The size limit for a line-by-line diff of two payloads, as old lines times new lines: for example, 500 by

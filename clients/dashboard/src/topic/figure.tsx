@@ -4,8 +4,8 @@
  */
 import type { RefObject, VNode } from "preact";
 import { useMemo, useRef } from "preact/hooks";
-import { parseNumericValue } from "../../../../common/fields.ts";
 import { formatNumber, formatSpan } from "../../../../common/format.ts";
+import { parseNumericValue } from "../../../../src/base/readings/fields.ts";
 import { useThresholds } from "../alarms/chart-rules.tsx";
 import { CALENDAR_STEPS, isWhole, type Span, stepSpan } from "../periods.ts";
 import { barUnitOf, type ChartSpec, hasBars, unitOf } from "../pins.ts";

@@ -2,8 +2,8 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.ts";
-import { describePublisher } from "../../../../common/publisher-text.ts";
-import { rasterOf } from "../../../../common/raster.ts";
+import { rasterOf } from "../../../../src/base/readings/raster.ts";
+import { describePublisher } from "../../../../src/base/texts/publisher-text.ts";
 import { copy } from "../commands.tsx";
 import { useRunAction } from "../notice.tsx";
 import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.ts";

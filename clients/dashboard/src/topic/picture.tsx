@@ -1,7 +1,7 @@
 /** Shows a payload that is a raster image. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { nameOfRaster, type Raster } from "../../../../common/raster.ts";
+import { nameOfRaster, type Raster } from "../../../../src/base/readings/raster.ts";
 import type { Stored } from "./pages.ts";
 import { bytesOf } from "./stored.ts";
 

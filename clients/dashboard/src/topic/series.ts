@@ -1,6 +1,6 @@
 /** Loads the time series that a chart plots. */
 
-import { flattenJsonFields, WHOLE } from "../../../../common/fields.ts";
+import { flattenJsonFields, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type * as Api from "../../../js/src/wire.ts";
 import { converted } from "../factor.ts";
 import { CALENDAR_STEPS, calendarSpan, parsePeriod, stepSpan } from "../periods.ts";

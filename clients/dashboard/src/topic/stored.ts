@@ -1,6 +1,6 @@
 /** Pure functions that decode a stored message and format it for display. */
-import { withoutColours } from "../../../../common/ansi.ts";
-import { nameOfRaster, rasterOf } from "../../../../common/raster.ts";
+import { withoutColours } from "../../../../src/base/readings/ansi.ts";
+import { nameOfRaster, rasterOf } from "../../../../src/base/readings/raster.ts";
 import { hexOf, type PayloadForm, textOf } from "../payload.ts";
 import type { Stored } from "./pages.ts";
 

@@ -2,8 +2,12 @@
  * Builds one-line summaries of JSON payloads for the message list. Fields whose values change between
  * messages come first.
  */
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
-import { flattenJsonFields } from "../../../../common/fields.ts";
+import {
+  changingPaths,
+  type FieldsByPath,
+  sortByInterest,
+} from "../../../../src/base/readings/changing-fields.ts";
+import { flattenJsonFields } from "../../../../src/base/readings/fields.ts";
 import type { Stored } from "./pages.ts";
 
 const PAYLOAD_CHARACTERS_MAX = 2_048;

@@ -5,8 +5,12 @@
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
-import { numericFieldsOf, WHOLE } from "../../../../common/fields.ts";
+import {
+  changingPaths,
+  type FieldsByPath,
+  sortByInterest,
+} from "../../../../src/base/readings/changing-fields.ts";
+import { numericFieldsOf, WHOLE } from "../../../../src/base/readings/fields.ts";
 import type { ImportedReadingPage } from "../../../js/src/wire.ts";
 import { ChartFoot } from "../alarms/chart-rules.tsx";
 import { type RatedTopic, read } from "../api.ts";

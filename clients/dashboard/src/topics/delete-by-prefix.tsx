@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
-import { removalsText } from "../../../../common/removals.ts";
+import { removalsText } from "../../../../src/base/texts/removals.ts";
 import { jangada } from "../api.ts";
 import { Dialog } from "../dialog.tsx";
 import { Field, Form, type Values } from "../form.tsx";

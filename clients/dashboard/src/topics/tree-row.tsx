@@ -4,7 +4,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
-import { nameOfRaster } from "../../../../common/raster.ts";
+import { nameOfRaster } from "../../../../src/base/readings/raster.ts";
 import type { Preview, TreeRow } from "./use-tree.ts";
 import { ROW_PX } from "./viewport.ts";
 

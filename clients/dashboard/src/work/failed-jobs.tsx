@@ -3,7 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
-import { describePublisher } from "../../../../common/publisher-text.ts";
+import { describePublisher } from "../../../../src/base/texts/publisher-text.ts";
 import { ConfirmButton } from "../confirm-button.tsx";
 import { deadTopicOf, type FailedJob, work } from "../consumers/api.ts";
 import { ago, spanOf, usePaged } from "../consumers/parts.tsx";

@@ -3,7 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatCount, formatNumber } from "../../../../common/format.ts";
-import { dropCauseTexts, endCauseText } from "../../../../common/group-texts.ts";
+import { dropCauseTexts, endCauseText } from "../../../../src/base/texts/shared-subscriptions.ts";
 import type { ShareWorker } from "../../../js/src/wire.ts";
 import { Fact } from "../cluster.tsx";
 import { ConfirmButton } from "../confirm-button.tsx";

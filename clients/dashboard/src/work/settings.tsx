@@ -1,7 +1,7 @@
 /** Shows a consumer's settings, omitting those that do not apply to its kind or that the user may not see. */
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { formatNumber, formatSpan } from "../../../../common/format.ts";
-import { PRESETS } from "../../../../common/notification-presets.ts";
+import { PRESETS } from "../../../../src/base/texts/notification-presets.ts";
 import { Tags } from "../access/parts.tsx";
 import { type Consumer, HIDDEN, type Mapping } from "../consumers/api.ts";
 import { kindOf } from "../consumers/parts.tsx";

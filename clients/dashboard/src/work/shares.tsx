@@ -1,7 +1,7 @@
 /** The list of MQTT shared subscriptions, with their order, workers, backlog and drops. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.ts";
-import { dropCauseTexts } from "../../../../common/group-texts.ts";
+import { dropCauseTexts } from "../../../../src/base/texts/shared-subscriptions.ts";
 import type { Share, ShareGroup, ShareSettings } from "../../../js/src/wire.ts";
 import { work } from "../consumers/api.ts";
 import { usePaged } from "../consumers/parts.tsx";

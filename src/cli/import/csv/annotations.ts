@@ -2,7 +2,7 @@
  * Applies the annotations of InfluxDB's CSV to its records. They are rows such as `#datatype` above each table,
  * or parts of the header's cells, as in `temp|double`. Other files pass through unchanged.
  */
-import { isNoValue } from "../../../../common/no-value.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import type { SourceValue } from "../readings/source.ts";
 import { isDate, parseTime } from "./times.ts";
 

@@ -1,6 +1,6 @@
 /** `jangada import csv`: determines how a file is written, and then converts its rows to readings. */
 import { formatCount, quoted } from "../../../../common/format.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import { listed, SERIES_MAX, tooManySeries } from "../readings/mapping.ts";
 import type { NeedFlag } from "../readings/needed-flags.ts";
 import type { CsvOptions } from "../readings/options.ts";

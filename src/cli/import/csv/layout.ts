@@ -1,6 +1,7 @@
 /** Detects the separator, the header and the time's columns from the first records of a CSV file. */
-import { isNoValue } from "../../../../common/no-value.ts";
+
 import { ConfigError } from "../../../base/errors.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import type { CsvOptions } from "../readings/options.ts";
 import { NoRows, type SourceFile } from "../readings/source.ts";
 import type { CsvRecord } from "./annotations.ts";

@@ -1,5 +1,5 @@
 /** Parses numbers as spreadsheets write them: with either decimal mark, thousands separators and units. */
-import { parseNumericValue } from "../../../../common/fields.ts";
+import { parseNumericValue } from "../../../base/readings/fields.ts";
 
 export type DecimalMark = "point" | "comma";
 

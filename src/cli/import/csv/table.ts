@@ -1,6 +1,6 @@
 /** Separates the data rows of a CSV file from titles, comments, totals and repeated headers. */
 import { quoted } from "../../../../common/format.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import { RowFilter } from "../readings/mapping.ts";
 import type { CsvOptions } from "../readings/options.ts";
 import type { SourceFile } from "../readings/source.ts";

@@ -1,7 +1,7 @@
 /** Joins the sorted values of a file into readings, one for each topic and time. */
 import { isDeepStrictEqual } from "node:util";
 import { quoted } from "../../../../common/format.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import { type FileLines, placeText } from "./file-lines.ts";
 import type { TargetField, TargetTopic } from "./mapping.ts";
 import type { ReadingOptions } from "./options.ts";

@@ -1,7 +1,7 @@
 /** `jangada import ls`, `export` and `rm`, which act on readings that have been imported. */
 import { Imports } from "../../../../clients/js/src/administration/imports.ts";
 import { formatBytes, formatCount } from "../../../../common/format.ts";
-import { removalsText } from "../../../../common/removals.ts";
+import { removalsText } from "../../../base/texts/removals.ts";
 import { isWildcard } from "../../../base/topic-names/topic-name.ts";
 import { deferOutputErrors, note, print, report } from "../../base/output.ts";
 import { sendTo } from "../../remote/api.ts";

@@ -1,8 +1,8 @@
 /** Decides in which topic and field each value of a file is stored, as the flags of the import say. */
 import { quoted } from "../../../../common/format.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
 import { ConfigError } from "../../../base/errors.ts";
 import { parseField } from "../../../base/fields/syntax.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import { isTopicName } from "../../../base/topic-names/topic-name.ts";
 import type { NeedFlag } from "./needed-flags.ts";
 import type { ReadingOptions } from "./options.ts";

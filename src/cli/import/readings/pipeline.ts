@@ -4,11 +4,11 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { Imports } from "../../../../clients/js/src/administration/imports.ts";
-import { EARLIEST_MS } from "../../../../common/device-time.ts";
 import { formatCount, quoted } from "../../../../common/format.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
 import { DAY_MS } from "../../../../common/units.ts";
 import { ConfigError } from "../../../base/errors.ts";
+import { EARLIEST_MS } from "../../../base/readings/device-time.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 import { ClientFailure } from "../../base/failure.ts";
 import { deferOutputErrors, note, noteWarning, oneLine } from "../../base/output.ts";
 import { ProgressLine } from "../../base/progress.ts";

@@ -18,7 +18,7 @@ import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/
 import type { Gate } from "../../../services/security/gate.ts";
 import { isNamedWorker, mayJoin } from "../../../state-machine/shared-subscriptions/admission.ts";
 import type { HttpContext } from "../context.ts";
-import { parseGroup } from "../shares/group-access.ts";
+import { parseGroup } from "../shared-subscriptions/group-access.ts";
 import { grantRows } from "./document.ts";
 
 type State = HttpContext["broker"]["state"];

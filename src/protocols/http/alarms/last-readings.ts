@@ -4,8 +4,8 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { delayedTimeOf } from "../../../../common/reading-order.ts";
 import { FieldScanner } from "../../../base/fields/scanner.ts";
+import { delayedTimeOf } from "../../../base/readings/reading-order.ts";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.ts";
 import type { TopicView } from "../../../replica/broker.ts";

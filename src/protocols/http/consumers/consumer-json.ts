@@ -1,8 +1,8 @@
 /** The JSON representation of a consumer in HTTP responses. */
 import * as z from "zod";
-import { PRESET_NAMES } from "../../../../common/notification-presets.ts";
 import type { Identity } from "../../../base/access/model.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { PRESET_NAMES } from "../../../base/texts/notification-presets.ts";
 import { readBridge } from "../../../services/consumers/bridge/bridge-settings.ts";
 import { CONSUMER_STATES } from "../../../services/overview/base/report.ts";
 import { stateOf } from "../../../services/overview/health/consumers.ts";

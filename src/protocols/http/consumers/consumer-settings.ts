@@ -1,13 +1,13 @@
 /** Schemas, defaults and validation for the consumer settings that clients send. */
 
 import * as z from "zod";
-import { PRESET_NAMES } from "../../../../common/notification-presets.ts";
 import { isGroupName, isUserName } from "../../../base/access/check.ts";
 import { overlap } from "../../../base/access/filters.ts";
 import { denialReason, subscriptionDenialReason } from "../../../base/access/refusal-cause.ts";
 import type { AccessRules } from "../../../base/access/rules.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { PRESET_NAMES } from "../../../base/texts/notification-presets.ts";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.ts";
 import type { ConsumerSettings } from "../../../state-machine/command.ts";
 import {

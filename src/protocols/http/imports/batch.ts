@@ -3,10 +3,10 @@
  * identified by its time and its field. This module does no I/O.
  */
 import { isDeepStrictEqual } from "node:util";
-import { WHOLE } from "../../../../common/fields.ts";
-import { isNoValue } from "../../../../common/no-value.ts";
 import { firstIndex } from "../../../../common/search.ts";
 import { invalid } from "../../../base/errors.ts";
+import { WHOLE } from "../../../base/readings/fields.ts";
+import { isNoValue } from "../../../base/readings/no-value.ts";
 
 /** A parsed JSON payload, with its time in milliseconds since 1970. */
 export interface TimedPayload {

@@ -1,10 +1,10 @@
 /** The routes that add, list, read and remove imported readings. See docs/devices/importing.md. */
 import * as z from "zod";
-import { EARLIEST_MS } from "../../../../common/device-time.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import { DAY_MS } from "../../../../common/units.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { EARLIEST_MS } from "../../../base/readings/device-time.ts";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
 import { filterMatches, isStoredName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";

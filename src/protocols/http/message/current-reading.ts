@@ -1,5 +1,5 @@
 /** Finds the message that holds a topic's current value. */
-import { SEARCHED_MESSAGES_MAX, takenAtMs, withoutLate } from "../../../../common/reading-order.ts";
+import { SEARCHED_MESSAGES_MAX, takenAtMs, withoutLate } from "../../../base/readings/reading-order.ts";
 import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";
 import { readingTimesOf } from "../../../state-machine/reading-times.ts";

@@ -1,11 +1,11 @@
 /** The routes that export, apply and import all access rules at once, and the list of the /access routes. */
 
 import * as z from "zod";
-import { removesAny } from "../../../../common/removals.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import type { AccessChange } from "../../../base/access/model.ts";
 import { documentEntriesMax, limits } from "../../../base/limits/limits.ts";
 import { givenMemory } from "../../../base/runtime/given-memory.ts";
+import { removesAny } from "../../../base/texts/removals.ts";
 import { removedWithUsers } from "../../../services/retention/removals.ts";
 import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.ts";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.ts";

@@ -11,7 +11,7 @@ import {
   forecastRedrive,
 } from "../../../services/queues/failed-jobs.ts";
 import type { JobAction } from "../../../services/queues/job-queue.ts";
-import { queueOfGroup } from "../../../services/shares/failed-jobs.ts";
+import { queueOfGroup } from "../../../services/shared-subscriptions/failed-jobs.ts";
 import { publisherQuery } from "../access/publisher-permission.ts";
 import { maySeeGroup } from "../access/readable-topics.ts";
 import { accessError } from "../access/requirement.ts";
@@ -29,7 +29,13 @@ import {
 import { redriveFailure, searchIn } from "../consumers/job-search.ts";
 import { type HttpContext, identityOf, submitAsAdmin } from "../context.ts";
 import { pageQuery } from "../request/query.ts";
-import { existingGroup, findGroup, groupNotFound, groupQuery, parseGroup } from "../shares/group-access.ts";
+import {
+  existingGroup,
+  findGroup,
+  groupNotFound,
+  groupQuery,
+  parseGroup,
+} from "../shared-subscriptions/group-access.ts";
 import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type GroupCall = Pick<Call, "request" | "reply"> & { readonly query: { readonly group: string } };

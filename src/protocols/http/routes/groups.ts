@@ -7,15 +7,21 @@ import { isGroupName, isUserName } from "../../../base/access/check.ts";
 import { invalid } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { describeGroup, settingsOf } from "../../../services/overview/clients/shares.ts";
-import { nameOfGroup } from "../../../services/shares/group-status.ts";
+import { nameOfGroup } from "../../../services/shared-subscriptions/group-status.ts";
 import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
 import { maySeeGroup } from "../access/readable-topics.ts";
 import { accessError } from "../access/requirement.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.ts";
-import { existingGroup, findGroup, type GroupName, groupQuery, parseGroup } from "../shares/group-access.ts";
-import { groupDetailsSchema } from "../shares/group-json.ts";
+import {
+  existingGroup,
+  findGroup,
+  type GroupName,
+  groupQuery,
+  parseGroup,
+} from "../shared-subscriptions/group-access.ts";
+import { groupDetailsSchema } from "../shared-subscriptions/group-json.ts";
 import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.ts";
 import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.ts";
 

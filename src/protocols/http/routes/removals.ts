@@ -2,9 +2,9 @@
 
 import type { ServerResponse } from "node:http";
 import * as z from "zod";
-import { NO_REMOVALS, type Removals } from "../../../../common/removals.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { NO_REMOVALS, type Removals } from "../../../base/texts/removals.ts";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
 import {
   removedWithImports,
@@ -19,7 +19,7 @@ import {
 } from "../consumers/consumer-settings.ts";
 import type { HttpContext } from "../context.ts";
 import { assertStored } from "../request/topic-path.ts";
-import { findGroup, parseGroup } from "../shares/group-access.ts";
+import { findGroup, parseGroup } from "../shared-subscriptions/group-access.ts";
 import { startPositionOf, startSchema } from "../stream/start-position.ts";
 import { countSchema, positive, type Route, route } from "./route.ts";
 

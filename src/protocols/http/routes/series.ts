@@ -4,14 +4,14 @@
  */
 
 import * as z from "zod";
-import { csvText } from "../../../../common/csv-text.ts";
-import { WHOLE } from "../../../../common/fields.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import { formatExactBytes } from "../../../../common/units.ts";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { WHOLE } from "../../../base/readings/fields.ts";
 import { givenBounds } from "../../../base/runtime/given-memory.ts";
+import { csvText } from "../../../base/texts/csv-text.ts";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
 import { isWildcard } from "../../../base/topic-names/topic-name.ts";
 import { EVENTS_MAX } from "../../../store/series/counter.ts";

@@ -13,7 +13,7 @@ import { maySeeGroup } from "../access/readable-topics.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { requestPermissionsOf, submitAsAdmin } from "../context.ts";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
-import { groupSchema, orderSchema, settingsSchema } from "../shares/group-json.ts";
+import { groupSchema, orderSchema, settingsSchema } from "../shared-subscriptions/group-json.ts";
 import { countSchema, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const shareSchema = settingsSchema

@@ -6,10 +6,10 @@
 import { isUtf8 } from "node:buffer";
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
-import { withoutColours } from "../../../../common/ansi.ts";
-import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.ts";
-import { takenAtMs } from "../../../../common/reading-order.ts";
 import { JangadaError } from "../../../base/errors.ts";
+import { withoutColours } from "../../../base/readings/ansi.ts";
+import { RASTER_FORMATS, rasterOf } from "../../../base/readings/raster.ts";
+import { takenAtMs } from "../../../base/readings/reading-order.ts";
 import { isCacheable } from "../../../base/topic-names/topic-name.ts";
 import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";

@@ -2,9 +2,9 @@
 
 import { LRUCache } from "lru-cache";
 import * as z from "zod";
-import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.ts";
-import { flattenJsonFields } from "../../../../common/fields.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../base/readings/changing-fields.ts";
+import { flattenJsonFields } from "../../../base/readings/fields.ts";
 import { isCacheable } from "../../../base/topic-names/topic-name.ts";
 import type { TopicView } from "../../../replica/broker.ts";
 import type { StoredMessage } from "../../../state-machine/message.ts";

@@ -9,7 +9,7 @@ import {
   type ReadablePart,
   readablePart,
   withheldIn,
-} from "../../shares/group-status.ts";
+} from "../../shared-subscriptions/group-status.ts";
 
 /** The most groups that are listed for one name, and the most workers for one group. */
 export const LISTED_MAX = 100;

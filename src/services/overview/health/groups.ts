@@ -1,9 +1,14 @@
 /** Pure functions that report the health of shared subscriptions, which are also called groups, for GET /overview. */
 import { formatCount } from "../../../../common/format.ts";
-import { endCauseText } from "../../../../common/group-texts.ts";
+import { endCauseText } from "../../../base/texts/shared-subscriptions.ts";
 import type { Session } from "../../../state-machine/sessions/session-view.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
-import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.ts";
+import {
+  connectedWorkers,
+  isStuck,
+  nameOfGroup,
+  withheldIn,
+} from "../../shared-subscriptions/group-status.ts";
 import type { Lag, OverviewProblem } from "../base/report.ts";
 import { type LagTable, NO_LAG } from "../statistics/lags.ts";
 import type { GroupEndings } from "./group-endings.ts";

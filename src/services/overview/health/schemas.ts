@@ -1,6 +1,6 @@
 /** Reports the schemas that have recently refused a publish, whose publisher may not have been told. */
 import { formatCount } from "../../../../common/format.ts";
-import { publisherText } from "../../../../common/schemas.ts";
+import { publisherText } from "../../../base/texts/schemas.ts";
 import { DEAD_TOPIC_OF_SCHEMAS } from "../../../base/topic-names/topic-name.ts";
 import type { StoredSchema } from "../../../state-machine/schemas/schemas.ts";
 import type { OverviewProblem } from "../base/report.ts";

@@ -4,7 +4,7 @@
  */
 import type { Metrics } from "../../../base/runtime/metrics.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
-import { withheldIn } from "../../shares/group-status.ts";
+import { withheldIn } from "../../shared-subscriptions/group-status.ts";
 
 const GAUGES: readonly (readonly [name: string, help: string, read: (group: SharedGroupView) => number])[] = [
   [

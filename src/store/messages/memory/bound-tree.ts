@@ -4,7 +4,7 @@
  * A change only marks the branches above it as outdated, and the next search recomputes those.
  */
 
-import { Heap } from "../../../state-machine/heap.ts";
+import { Heap } from "../../../../common/heap.ts";
 import type { SizeFigure } from "../../message-store.ts";
 
 const CHILDREN_MAX = 8;

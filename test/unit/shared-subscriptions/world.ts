@@ -6,7 +6,11 @@ import { expect } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.ts";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.ts";
 import type { QueueParts } from "../../../src/services/queues/parts.ts";
-import { readFromBookmarks, readFromCursor, readLetters } from "../../../src/services/shares/group-reads.ts";
+import {
+  readFromBookmarks,
+  readFromCursor,
+  readLetters,
+} from "../../../src/services/shared-subscriptions/group-reads.ts";
 import type { Command, SessionProgress } from "../../../src/state-machine/command.ts";
 import { letterOf, originalOf } from "../../../src/state-machine/dead-letters/letter-format.ts";
 import type { Applied, SharedItem } from "../../../src/state-machine/effects.ts";

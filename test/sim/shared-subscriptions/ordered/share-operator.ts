@@ -1,6 +1,6 @@
 /** A simulated operator who makes the shared subscription ordered, and sometimes changes that while messages wait. */
-import type { Life } from "../nodes/life.ts";
-import type { Setting } from "../nodes/setting.ts";
+import type { Life } from "../../nodes/life.ts";
+import type { Setting } from "../../nodes/setting.ts";
 
 /** The probability that the operator changes a setting that is in force, each time that it looks. */
 const CHANGE_CHANCE = 0.01;

@@ -1,7 +1,7 @@
 /** The JSON with which HTTP responses describe a shared subscription, which is also called a group. */
 import * as z from "zod";
 import { LISTED_MAX } from "../../../services/overview/clients/shares.ts";
-import { READABLE_PARTS } from "../../../services/shares/group-status.ts";
+import { READABLE_PARTS } from "../../../services/shared-subscriptions/group-status.ts";
 import { SHARE_ORDERS } from "../../../state-machine/shared-subscriptions/commands.ts";
 import { END_REASONS } from "../../../state-machine/shared-subscriptions/shared-group.ts";
 import { timestamp } from "../message/envelope.ts";

@@ -1,5 +1,5 @@
 /** Reads a schema's text, and describes refusals and trials, in the same way for the CLI, the dashboard and the node. */
-import { formatCount, formatNumber } from "./format.ts";
+import { formatCount, formatNumber } from "../../../common/format.ts";
 import { describePublisher, type PublisherFields } from "./publisher-text.ts";
 
 /** Parses the text of a schema. The error for text that is not JSON begins with `name`, and gives the place. */

@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
-import { nameOfGroup } from "../../../services/shares/group-status.ts";
+import { nameOfGroup } from "../../../services/shared-subscriptions/group-status.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
 import type { HttpContext } from "../context.ts";
 

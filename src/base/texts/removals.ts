@@ -1,6 +1,6 @@
 /** Describes what an action removes, in the same words for the command line and the dashboard. */
 
-import { formatCount } from "./format.ts";
+import { formatCount } from "../../../common/format.ts";
 
 /** What an action removes for good. An optional count is absent if it is 0. */
 export interface Removals {

@@ -1,10 +1,10 @@
 /** Simulation runs with an ordered shared subscription. `KeyBook` checks the order in which its workers receive each key. */
 
 import { expect, test } from "vitest";
-import { sample } from "../../support/effort.ts";
-import { ORDERED_WORKERS, ORDERED_WORKERS_AT_EDGES } from "../mutants/key-order-mutants.ts";
-import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
-import { type RunResult, run } from "../simulation.ts";
+import { sample } from "../../../support/effort.ts";
+import { ORDERED_WORKERS, ORDERED_WORKERS_AT_EDGES } from "../../mutants/key-order-mutants.ts";
+import { SLICE_TIMEOUT_MS, total, violations } from "../../runner/slice.ts";
+import { type RunResult, run } from "../../simulation.ts";
 
 const SEEDS = sample(3, 100);
 

@@ -1,5 +1,5 @@
 /** Words the time and the length of a client's outage, for the command line and the dashboard. */
-import { formatSpan } from "./format.ts";
+import { formatSpan } from "../../../common/format.ts";
 
 /** The causes of a disconnect that is recorded only when it is noticed, which may be much later. */
 const NOTICED_LATER: readonly string[] = ["node_down", "keep_alive_timeout", "connection_lost"];

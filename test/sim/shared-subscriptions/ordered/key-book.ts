@@ -7,10 +7,10 @@
  * 3. A worker gets none while another connected worker has not acknowledged one.
  * 4. A worker gets what its predecessor left unacknowledged before it gets anything newer.
  */
-import type { ShareSettings } from "../../../src/state-machine/shared-subscriptions/commands.ts";
-import type { Fact, Ledger } from "../checkers/ledger.ts";
-import type { Stay } from "../checkers/session-book.ts";
-import type { World } from "../world/world.ts";
+import type { ShareSettings } from "../../../../src/state-machine/shared-subscriptions/commands.ts";
+import type { Fact, Ledger } from "../../checkers/ledger.ts";
+import type { Stay } from "../../checkers/session-book.ts";
+import type { World } from "../../world/world.ts";
 
 /** One connection of a worker. */
 export interface Receiver {
