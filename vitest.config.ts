@@ -35,7 +35,7 @@ const SHARED: Options = {
   ...OWN,
   isolate: false,
   execArgv: V8_FLAGS,
-  setupFiles: ["test/support/setup.ts", "test/support/shared-process.ts"],
+  setupFiles: ["test/support/setup.ts", "test/support/shared-process.ts", "test/support/memory-disk.ts"],
 };
 
 const SUFFIXES = ["isolated", "slow", "memory", "pages", "smoke"] as const;

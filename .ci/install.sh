@@ -100,6 +100,12 @@ install_nginx() {
   from_debian nginx /usr/lib/nginx/modules/ngx_stream_module.so=libnginx-mod-stream
 }
 
+install_browser_programs() {
+  install_mqtt_programs
+  install_nginx
+  from_debian curl openssl certutil=libnss3-tools chromium chromium-headless-shell chromedriver=chromium-driver
+}
+
 # Installs a minimal Debian system into $tools/debian, for containers. It needs root.
 install_debian_tree() {
   [ ! -d "$tools/debian" ] || return 0

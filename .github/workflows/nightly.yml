@@ -5,8 +5,6 @@ on:
     - cron: "17 3 * * *"
   workflow_dispatch:
     inputs:
-      parts:
-        description: Parts of .ci/full, separated by spaces. Leave empty for all.
       seed:
         description: The seed of a run to replay. Leave empty for a new one.
 
@@ -14,7 +12,11 @@ permissions:
   contents: read
 
 jobs:
-  full:
+  checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        script: [full, release]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The scripts install Debian's packages. Some campaigns mount loop devices and create memory cgroups.
@@ -31,18 +33,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@f457c30a868e4760d3a6fcea5f25dc655b8edf39 # v3.2.1
         with:
           init-shell: none
-      - name: Run .ci/full
-        shell: bash
+      - run: .ci/${{ matrix.script }}
         env:
-          PARTS: ${{ inputs.parts }}
           TEST_SEED: ${{ inputs.seed }}
-        run: |
-          read -ra parts <<< "$PARTS"
-          .ci/full "${parts[@]}"
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: failure()
         with:
-          name: test-output
+          name: test-output-${{ matrix.script }}
           path: test-output
 
   audit:

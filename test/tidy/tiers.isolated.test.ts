@@ -1,4 +1,4 @@
-/** Checks that `.ci/run` or `.ci/full` runs every test file, so that none can break unnoticed. */
+/** Checks that one of the three CI scripts runs every test file, so that none can break unnoticed. */
 import { readdirSync } from "node:fs";
 import { join, relative } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -24,22 +24,28 @@ function runsOf(script: string): Run[] {
       new RegExp(`^part_${part.replaceAll("-", "_")}\\(\\) \\{$(.*?)^\\}`, "ms").exec(text)?.[1] ?? "",
   );
   const { scripts } = JSON.parse(readText("package.json"));
-  const ofNpmTest = [...scripts.test.matchAll(/--project (\w+)/g)].map(([, suite]) => `suite ${suite}`);
-  const commands = bodies.join("\n").replaceAll(/npm test --$/gm, ofNpmTest.join("\n"));
+  // A call of `npm test` runs its own suites and those that it adds, unless it names files.
+  const commands = bodies
+    .join("\n")
+    .replaceAll(/npm test --((?: --project \w+)*)$/gm, (_, added) =>
+      [...`${scripts.test}${added}`.matchAll(/--project (\w+)/g)]
+        .map(([, suite]) => `suite ${suite}`)
+        .join("\n"),
+    );
   // Ignore commands with the test name pattern '^$'. They run no test, and only report their files as skipped.
   return [...commands.matchAll(/^[^#\n]*\bsuite (\w+)(?!.*'\^\$')(.*)$/gm)].map(
     ([, suite = "", rest = ""]) => ({
       suite,
-      filters: rest.replace(/--\w+ ('.*'|\S+)/g, "").match(/\S+/g) ?? [],
+      filters: rest.replace(/--\w+ ('.*'|".*"|\S+)/g, "").match(/\S+/g) ?? [],
     }),
   );
 }
 
-it("every test file belongs to a suite that .ci/run or .ci/full runs", async () => {
+it("every test file belongs to a suite that a CI script runs", async () => {
   const root = repositoryRoot();
   const vitest = await createVitest("test", { root, watch: false });
   onTestFinished(() => vitest.close());
-  const runs = [".ci/run", ".ci/full"].flatMap(runsOf);
+  const runs = [".ci/run", ".ci/full", ".ci/release"].flatMap(runsOf);
   const covered = (await vitest.globTestSpecifications()).flatMap(({ moduleId, project }) => {
     const path = relative(root, moduleId);
     const takes = ({ suite, filters }: Run) =>

@@ -1,6 +1,6 @@
 /**
  * Runs the Home Assistant recipe of docs/devices/alarms.md against the real core. It needs a `python` that has Home
- * Assistant, which `.ci/full home-assistant` installs.
+ * Assistant, which `.ci/release home-assistant` installs.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

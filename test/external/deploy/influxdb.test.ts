@@ -1,6 +1,6 @@
 /**
  * Fills a real InfluxDB, runs the commands of docs/devices/influxdb.md, and compares the results of both programs. It
- * needs `influxd` 1.x and `influx_inspect`, which `.ci/full influxdb` installs.
+ * needs `influxd` 1.x and `influx_inspect`, which `.ci/release influxdb` installs.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
  * Runs the official test suite of JSON Schema for draft 2020-12 against a node: each schema is set, and each instance is
- * published. `.ci/full json-schema` fetches the suite, and names its folder in JSON_SCHEMA_TEST_SUITE.
+ * published. `.ci/release json-schema` fetches the suite, and names its folder in JSON_SCHEMA_TEST_SUITE.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
  * Runs the PostgreSQL example and Telegraf as docs/devices/fleet.md shows them, against a real database. It needs
- * PostgreSQL's programs, libfaketime and `telegraf`, which `.ci/full postgresql` installs.
+ * PostgreSQL's programs, libfaketime and `telegraf`, which `.ci/release postgresql` installs.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";

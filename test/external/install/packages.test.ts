@@ -21,7 +21,7 @@ for await (const message of jangada.subscribe(topic, { from: "earliest" })) {
 `;
 
 const COMMAND = "node_modules/.bin/jangada";
-/** The path of a Node that is older than package.json allows. `.ci/full install` installs one. */
+/** The path of a Node that is older than package.json allows. `.ci/release install` installs one. */
 const REFUSED_NODE = process.env["REFUSED_NODE"];
 
 let checkout: string;

@@ -29,7 +29,7 @@ export class ControlPlane {
 
   async start(): Promise<void> {
     const missing = PROGRAMS.filter((program) => findProgram(program) === null);
-    if (missing.length > 0) throw new Error(`${missing} not found: .ci/full kubernetes installs them`);
+    if (missing.length > 0) throw new Error(`${missing} not found: .ci/release kubernetes installs them`);
     await this.network.start();
     const store = await freePort();
     const peer = await freePort();

@@ -1,6 +1,6 @@
 /**
  * Rehearses docs/contributing/releasing.md: publishes a copy of the checkout to registries on loopback, and uses the
- * release from there as a user would. The tests run in order. They need root, and what `.ci/full release` installs.
+ * release from there as a user would. The tests run in order. They need root, and what `.ci/release publishing` installs.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
