@@ -4,12 +4,11 @@
  */
 import { Worker } from "../runner/crew.ts";
 import type { Assignment } from "../runner/worker.ts";
-import type { Mutant } from "./mutant.ts";
+import type { Edit, Mutant } from "./mutant.ts";
 
-/** The bug to search for. It is planted either in a simulated store or in a changed copy of the program. */
+/** The bug to search for. It is planted either in a simulated store or by edits of the source. */
 export interface Quarry extends Pick<Mutant, "nodes" | "conditions" | "shows"> {
-  /** The directory of the simulator to run, or `undefined` for the unchanged simulator. */
-  readonly directory?: string;
+  readonly edits?: readonly Edit[];
   readonly plant?: string;
 }
 
@@ -41,10 +40,15 @@ async function objectionOfSound(assignment: Assignment): Promise<string | null> 
 
 /** Runs one seed after another until the bug shows, up to `seedsMax` seeds. */
 export async function hunt(quarry: Quarry, seedsMax: number): Promise<Finding> {
-  const { nodes, conditions, shows, directory, plant } = quarry;
+  const { nodes, conditions, shows, edits = [], plant } = quarry;
   // Turn off users, consumers and delays by default. They slow the search, and change which seed shows the bug.
   const profile = { hasUsers: false, workers: 0, hasDelays: false, ...conditions?.profile };
-  let worker = new Worker(directory, HANG_MS);
+  const editor = new URL(
+    `apply-edits.ts?edits=${encodeURIComponent(JSON.stringify(edits))}`,
+    import.meta.url,
+  );
+  const options = { hangMs: HANG_MS, execArgv: ["--import", editor.href] };
+  let worker = new Worker(options);
   let deaths = 0;
   let otherwise = 0;
   let last: string | null = null;
@@ -59,7 +63,7 @@ export async function hunt(quarry: Quarry, seedsMax: number): Promise<Finding> {
         deaths += 1;
         if (deaths === DEATHS_MAX) return { seeds, said, objection: "the program died of it" };
         worker.end();
-        worker = new Worker(directory, HANG_MS);
+        worker = new Worker(options);
         continue;
       }
       if (shows.test(said)) return { seeds, said, objection: await objectionOfSound(assignment) };

@@ -8,8 +8,8 @@
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.ts";
 import { runMain } from "../../../load/lib/support.ts";
-import { changedProgram, mismatches } from "./changed-program.ts";
 import { type Finding, hunt } from "./hunt.ts";
+import { mismatches } from "./mismatches.ts";
 import type { Mutant } from "./mutant.ts";
 import { MUTANTS } from "./mutants.ts";
 import { PLANTS, type Plant } from "./plants.ts";
@@ -32,14 +32,8 @@ function plantable(bugs: readonly Bug[]): Bug[] {
   });
 }
 
-async function plantAndHunt(bug: Bug, seedsMax: number): Promise<Finding> {
-  if (!("edits" in bug)) return hunt({ nodes: bug.nodes, shows: bug.shows, plant: bug.name }, seedsMax);
-  const program = changedProgram(bug);
-  try {
-    return await hunt({ ...bug, directory: program.directory }, seedsMax);
-  } finally {
-    program.remove();
-  }
+function plantAndHunt(bug: Bug, seedsMax: number): Promise<Finding> {
+  return hunt("edits" in bug ? bug : { nodes: bug.nodes, shows: bug.shows, plant: bug.name }, seedsMax);
 }
 
 /** Searches for each bug, prints the result, and returns how many bugs were found. */

@@ -3,14 +3,18 @@
  * seed, and is replaced. If a signal killed it (a V8 abort or the OOM killer), the seed is rerun once, and the second
  * result counts.
  */
+
 import { type ChildProcess, fork, type StdioOptions } from "node:child_process";
 import { join } from "node:path";
+import { sourceFile } from "../../../load/lib/paths.ts";
 import type { RunResult } from "../simulation.ts";
 import { NO_COUNTS } from "../world/world.ts";
 import type { Assignment, Outcome } from "./worker.ts";
 
 /** The timeout for one seed. A run with file stores and a long job backlog takes minutes on a slow core. */
 const HANG_MS = 600_000;
+/** Without a cache, each process would strip the types of a thousand modules again. */
+const COMPILE_CACHE = sourceFile("node_modules/.cache/compiled");
 
 export interface CrewOptions {
   readonly assignments: Iterator<Assignment>;
@@ -29,16 +33,23 @@ function broken({ seed, nodes }: Assignment, violation: string): RunResult {
   return { seed, nodes, violation, digest: "", simulatedMs: 0, counts: NO_COUNTS, faults: {}, strokes: [] };
 }
 
+interface WorkerOptions {
+  readonly directory?: string | undefined;
+  /** A seed that takes longer than this counts as hung. */
+  readonly hangMs?: number;
+  readonly execArgv?: string[];
+}
+
 /** A process that runs seeds, one at a time. */
 export class Worker {
   readonly #process: ChildProcess;
   readonly #hangMs: number;
 
-  /** `directory` holds the simulator, or a mutated copy. A seed that takes longer than `hangMs` counts as hung. */
-  constructor(directory = import.meta.dirname, hangMs = HANG_MS) {
+  constructor({ directory = import.meta.dirname, hangMs = HANG_MS, execArgv = [] }: WorkerOptions = {}) {
     this.#hangMs = hangMs;
     const stdio: StdioOptions = ["ignore", "ignore", "inherit", "ipc"];
-    this.#process = fork(join(directory, "worker.ts"), { stdio, execArgv: [] });
+    const env = { NODE_COMPILE_CACHE: COMPILE_CACHE, ...process.env };
+    this.#process = fork(join(directory, "worker.ts"), { stdio, execArgv, env });
   }
 
   /** Whether the process can take another seed. */
@@ -77,9 +88,9 @@ export class Worker {
 export async function runCrew(options: CrewOptions): Promise<void> {
   const { assignments, processes, onOutcome, onRepeat, directory } = options;
   const work = async (): Promise<void> => {
-    let worker = new Worker(directory);
+    let worker = new Worker({ directory });
     const run = (assignment: Assignment): Promise<Answer> => {
-      if (!worker.isOfUse) worker = new Worker(directory);
+      if (!worker.isOfUse) worker = new Worker({ directory });
       return worker.run(assignment);
     };
     for (let next = assignments.next(); !next.done; next = assignments.next()) {
