@@ -14,8 +14,6 @@ export type States = Readonly<Record<string, string | undefined>>;
 
 export interface Facts {
   readonly integrations: readonly string[];
-  /** The MQTT protocol version in Home Assistant's configuration entry. */
-  readonly protocol: string | null;
   readonly devices: number;
   /** What Home Assistant asks its user to repair in the MQTT integration. */
   readonly repairs: readonly string[];

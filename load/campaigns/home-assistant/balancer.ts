@@ -7,8 +7,6 @@ import type { Cluster } from "../../lib/cluster.ts";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { type Route, TcpProxy } from "../../lib/tcp-proxy.ts";
 
-/** The response with which a broker that supports only MQTT 3.1.1 refuses a 5.0 CONNECT. */
-const UNACCEPTABLE_VERSION = Buffer.from([0x20, 2, 0, 1]);
 const PROTOCOL_NAME = "MQTT";
 
 export interface Connection {
@@ -19,8 +17,6 @@ export interface Connection {
 }
 
 export class Balancer {
-  /** Whether to refuse MQTT 5.0. Home Assistant uses 5.0 whenever it can, so this is the only way to test it with 3.1.1. */
-  refusesVersion5 = false;
   /** If this node is set and running, all new connections go to it. */
   preferred: ClusterNode | undefined;
   /** The latest connection that the balancer forwarded to a node. */
@@ -52,7 +48,6 @@ export class Balancer {
     const level = first[levelAt] ?? 0;
     const node = this.#next();
     if (node === undefined) return void client.destroy();
-    if (level === 5 && this.refusesVersion5) return void client.end(UNACCEPTABLE_VERSION);
     const keepAliveSeconds = first.length < levelAt + 4 ? 0 : first.readUInt16BE(levelAt + 2);
     this.last = { node, level, keepAliveSeconds };
     return { to: node.mqtt };

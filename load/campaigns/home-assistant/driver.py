@@ -140,7 +140,6 @@ class Driver:
         devices = [device_registry.async_entries_for_config_entry(registry, one.entry_id) for one in entries]
         return {
             "integrations": sorted(loaded(self.hass)),
-            "protocol": entries[0].data["protocol"] if entries else None,
             "devices": sum(map(len, devices)),
             "repairs": sorted(name for domain, name in issue_registry.async_get(self.hass).issues if domain == "mqtt"),
             "counts": self.counts,

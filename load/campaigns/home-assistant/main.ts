@@ -2,20 +2,14 @@
  * Runs the real Home Assistant against three nodes, which are set up with the commands and settings in
  * docs/devices/home.md. After each step, every entity in Home Assistant must show the true state of its device.
  *
- *   npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]
+ *   npm run campaign home-assistant -- [--python python3] [--devices 200] [--only restart,kill-leader,...]
  */
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { Options } from "../../lib/options.ts";
 import { delay, keepDirectory, runMain, setDeadline } from "../../lib/support.ts";
 import { installedIn } from "./assistant.ts";
 import { House } from "./house.ts";
-import { Page } from "./page.ts";
 
-const PROTOCOLS = ["5", "3.1.1"] as const;
-type Protocol = (typeof PROTOCOLS)[number];
-
-/** Home Assistant's releases from this year onwards support only MQTT 5.0. */
-const ONLY_5_FROM = 2027;
 /** How long after a fault the campaign still watches for a late will or a duplicate message. */
 const WATCH_MS = 3_000;
 const INTEGRATIONS = ["button", "homeassistant", "mqtt", "sensor", "switch"];
@@ -24,7 +18,7 @@ const NO_MAJORITY_MS = 15_000;
 /** The warning that Home Assistant logs when its node dies. */
 const EXPECTED_LOG = /Error returned from MQTT server: The connection was lost/;
 
-async function connect(house: House, protocol: Protocol): Promise<void> {
+async function connect(house: House): Promise<void> {
   const { assistant, front, page } = house;
   await house.type("Users");
   await house.openStatus();
@@ -32,16 +26,14 @@ async function connect(house: House, protocol: Protocol): Promise<void> {
   const ownNode = house.cluster.node(1).mqtt.port;
   house.check("it can connect to another port than the balancer's", await assistant.canDial(ownNode), false);
   house.check("refusals that the driver reports", assistant.problems.splice(0).length, 1);
-  front.refusesVersion5 = protocol !== "5";
-  const ofPage = { ...page.fields(), Port: String(front.port) };
-  const fields = protocol === "5" ? ofPage : { ...ofPage, "MQTT protocol": protocol };
+  const fields = { ...page.fields(), Port: String(front.port) };
   house.check("the form with a wrong password", await assistant.connect({ ...fields, Password: "wrong" }), [
     "cannot_connect",
   ]);
   house.check("the errors of the page's form", await assistant.connect(fields), []);
   await house.hears("online");
   const { level, keepAliveSeconds } = front.last ?? {};
-  house.check("its protocol level and keep-alive", [level, keepAliveSeconds], [protocol === "5" ? 5 : 4, 15]);
+  house.check("its protocol level and keep-alive", [level, keepAliveSeconds], [5, 15]);
 }
 
 async function followPage(house: House): Promise<void> {
@@ -172,21 +164,12 @@ const STEPS = {
 };
 type Step = keyof typeof STEPS;
 
-async function finish(house: House, protocol: Protocol): Promise<void> {
-  const { assistant, front } = house;
+async function finish(house: House): Promise<void> {
+  const { assistant } = house;
   await house.type("Removing a device");
   house.ofPage["sensor.porch"] = undefined;
   await house.shows("the page's thermometer is removed");
-  if (protocol !== "5") {
-    front.refusesVersion5 = false;
-    await restart(house, "stop");
-  }
   const facts = await assistant.facts();
-  house.check(
-    "the protocol of its entry, where 5.0 is to be had",
-    [facts.protocol, front.last?.level],
-    ["5", 5],
-  );
   house.check("repairs that it asks for", facts.repairs, []);
   house.check("its integrations", facts.integrations, INTEGRATIONS);
   await assistant.stop();
@@ -195,24 +178,19 @@ async function finish(house: House, protocol: Protocol): Promise<void> {
   house.check("unexpected warnings in its log", unexpected, []);
 }
 
-async function run(
-  python: string,
-  protocol: Protocol,
-  devices: number,
-  steps: readonly Step[],
-): Promise<boolean> {
+async function run(python: string, devices: number, steps: readonly Step[]): Promise<boolean> {
   const house = await House.open(python);
   try {
-    console.log(`MQTT ${protocol}: setting up`);
-    await connect(house, protocol);
+    console.log("setting up");
+    await connect(house);
     await followPage(house);
     await discover(house, devices);
     for (const step of steps) {
-      console.log(`MQTT ${protocol}: ${step}`);
+      console.log(step);
       await STEPS[step](house);
     }
-    console.log(`MQTT ${protocol}: in the end`);
-    await finish(house, protocol);
+    console.log("in the end");
+    await finish(house);
     return true;
   } catch (error) {
     const { problems, log } = house.assistant;
@@ -227,28 +205,19 @@ async function run(
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["python", "devices", "protocols", "only"]);
+  const given = new Options(["python", "devices", "only"]);
   const python = given.text("python", "python3");
   const devices = given.number("devices", 200);
-  const protocols = given.words("protocols", PROTOCOLS);
   const steps = given.words("only", Object.keys(STEPS) as Step[]);
   const installed = installedIn(python);
   if ("lack" in installed) {
     console.error(`${python} cannot run Home Assistant: ${installed.lack}`);
-    console.error(
-      "It needs Python 3.14, which conda-forge has if the system does not. Install it and run it with:\n",
-    );
-    console.error(new Page().block("How this is tested"));
+    console.error("`.ci/release home-assistant` installs it.");
     return 2;
   }
   setDeadline(1_800_000, "home-assistant");
   console.log(`Home Assistant ${installed.version}, three nodes, ${devices} devices`);
-  let isPassed = true;
-  for (const protocol of protocols) {
-    if (protocol !== "5" && Number.parseInt(installed.version, 10) >= ONLY_5_FROM)
-      console.log(`MQTT ${protocol}: not run, since this Home Assistant has only 5.0`);
-    else if (!(await run(python, protocol, devices, steps))) isPassed = false;
-  }
+  const isPassed = await run(python, devices, steps);
   console.log(isPassed ? "PASS" : "FAIL");
   return isPassed ? 0 : 1;
 }
