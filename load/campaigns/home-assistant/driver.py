@@ -100,6 +100,7 @@ class Driver:
             (form[section] if section else form)[key] = value
         flows = self.hass.config_entries.flow
         flow = await flows.async_init("mqtt", context={"source": config_entries.SOURCE_USER})
+        await flows.async_configure(flow["flow_id"], {"next_step_id": "broker"})
         result = await flows.async_configure(flow["flow_id"], form)
         if result["type"] is FlowResultType.CREATE_ENTRY:
             return []
