@@ -11,7 +11,11 @@ import os
 import socket
 import sys
 import threading
+import warnings
 from pathlib import Path
+
+# This library of Home Assistant's cloud service warns as it is imported, which has nothing to do with MQTT.
+warnings.filterwarnings("ignore", module="acme")
 
 DIRECTORY, BROKER = sys.argv[1], ("127.0.0.1", int(sys.argv[2]))
 # The integrations that may run: the two that are driven, and the kinds of entity that the devices have.
