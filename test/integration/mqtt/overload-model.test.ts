@@ -1,4 +1,4 @@
-/** Runs the first scenarios of the overload model. `npm run overload-model -- --seed S --count 1` replays one. */
+/** Runs the first scenarios of the overload model. `npm run model overload -- --seed S --count 1` replays one. */
 import { expect, it } from "vitest";
 import { scenarioOf } from "../../overload-model/scenario.ts";
 import { verdictOf } from "../../overload-model/verdict.ts";

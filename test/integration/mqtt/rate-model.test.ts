@@ -1,4 +1,4 @@
-/** Runs the first programs of the rate limiter's model test. `npm run rate-model -- --seed S --trace` replays one. */
+/** Runs the first programs of the rate limiter's model test. `npm run model rate -- --seed S --trace` replays one. */
 import { expect, it } from "vitest";
 import { programOf } from "../../rate-model/generator.ts";
 import { Trace } from "../../rate-model/trace.ts";

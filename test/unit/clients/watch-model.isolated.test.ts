@@ -1,4 +1,4 @@
-/** Runs a few hundred programs of the model test of `watch`. `npm run watch-model` runs more, and replays a seed. */
+/** Runs a few hundred programs of the model test of `watch`. `npm run model watch` runs more, and replays a seed. */
 import { expect, it } from "vitest";
 import { loadBuilds } from "../../watch-model/builds.ts";
 import { violationsOf } from "../../watch-model/model.ts";

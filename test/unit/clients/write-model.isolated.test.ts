@@ -1,4 +1,4 @@
-/** Runs a few hundred programs of the client's model test. `npm run client-model` runs more, and replays a seed. */
+/** Runs a few hundred programs of the client's model test. `npm run model client` runs more, and replays a seed. */
 import { expect, it } from "vitest";
 import { loadClient } from "../../client-model/load-client.ts";
 import { violationsOf } from "../../client-model/model.ts";
