@@ -26,12 +26,15 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     file: "load/campaigns/faults/main.ts",
     summary:
       "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
-    short: { test: "test/integration/cluster/faults.test.ts" },
+    // test/integration/cluster has a short form of the kills and partitions.
+    short: ["--only fill-alone"],
   },
   health: {
     file: "load/campaigns/health/main.ts",
     summary: "every member has to name each lasting fault, and no other; needs Prometheus, and root on Linux",
-    short: ["--only kill-follower,hung-follower,slow-leader,link-followers,healthy --minutes 1"],
+    short: [
+      "--only slow-leader,healthy,kill-follower,link-followers,hung-follower,full-disk --minutes 1 --parallel 3",
+    ],
   },
   "half-working": {
     file: "load/campaigns/half-working/main.ts",
@@ -48,14 +51,8 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",
     short: { test: "test/integration/cluster/sessions.test.ts" },
   },
-  "ordered-shares": {
-    file: "load/campaigns/ordered-shares/main.ts",
-    summary:
-      "each device's order at Paho workers that join and die, while the leader dies; needs Python's Paho",
-    short: ["--devices 1000"],
-  },
-  "share-backlog": {
-    file: "load/campaigns/share-backlog/main.ts",
+  "shared-subscriptions": {
+    file: "load/campaigns/shared-subscriptions/main.ts",
     summary:
       "five million readings for Paho workers in 512 MiB, and one that crashes them; needs Paho, and root on Linux",
     short: ["--readings 200000"],
@@ -75,11 +72,6 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary: "thousands of clients that arrive and return at once",
     short: ["--only plain,streams --plain 500 --streams 500 --rate 500"],
   },
-  memory: {
-    file: "load/campaigns/memory/main.ts",
-    summary: "nodes whose memory fills",
-    short: ["--only one --heap 96"],
-  },
   flood: {
     file: "load/campaigns/flood/main.ts",
     summary:
@@ -90,11 +82,6 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
       "--only buffers-of-leader --seconds 20",
     ],
   },
-  "full-disk": {
-    file: "load/campaigns/full-disk/main.ts",
-    summary: "nodes whose disks fill; needs root on Linux",
-    short: ["--only alone"],
-  },
   greedy: {
     file: "load/campaigns/greedy/main.ts",
     summary:
@@ -103,7 +90,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   },
   upgrade: {
     file: "load/campaigns/upgrade/main.ts",
-    summary: "a rolling upgrade from the last release under load",
+    summary: "a rolling upgrade from the last release, and a rollback, under the load of all features",
     short: { test: "test/external/deploy/upgrade.test.ts" },
   },
   compatibility: {

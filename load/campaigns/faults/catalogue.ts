@@ -23,6 +23,7 @@ import {
   shimUnavailable,
   smallDisksUnavailable,
 } from "./failing-disk.ts";
+import { disksFor, type Filling, runFilling } from "./filling-disks.ts";
 import { runAutoReplaced, runMembers, runWiped } from "./members.ts";
 import { NamespaceTestbed, namespacesUnavailable } from "./namespaces.ts";
 import { runNewcomer } from "./newcomer.ts";
@@ -101,6 +102,14 @@ function single(fault: Fault): Run<Testbed> {
 const withPower = (run: Run<PowerTestbed>): Entry =>
   on((path) => new PowerTestbed(path), run, provePowerLoss, powerUnavailable);
 
+const filling = (given: Filling): Entry =>
+  on(
+    (path) => disksFor(given, path),
+    (conditions, testbed) => runFilling(given, conditions, testbed),
+    proveSmallDisks,
+    smallDisksUnavailable,
+  );
+
 export const CATALOGUE = {
   "kill-leader": onLoopback(single(KILL_LEADER)),
   "kill-follower": onLoopback(single(KILL_FOLLOWER)),
@@ -117,6 +126,14 @@ export const CATALOGUE = {
   "clock-jumps": on((path) => new ClockTestbed(path), runClockJumps, proveClocks, clocksUnavailable),
   "failing-disk": on(FailingDiskTestbed.create, runFailingDisk, proveFailingDisk, shimUnavailable),
   "full-disk": on((path) => new SmallDiskTestbed(path), runFullDisk, proveSmallDisks, smallDisksUnavailable),
+  "fill-alone": filling({ nodes: 1, small: 1, leader: 1 }),
+  "fill-follower": filling({ nodes: 3, small: 1, leader: 3 }),
+  "fill-leader": filling({ nodes: 3, small: 1, leader: 1 }),
+  "fill-retention": filling({ nodes: 3, small: 1, leader: 3, byRetention: true }),
+  "fill-majority": filling({ nodes: 3, small: 2, leader: 3 }),
+  "fill-all": filling({ nodes: 3, small: 3, leader: 1 }),
+  "fill-last-byte": filling({ nodes: 1, small: 1, leader: 1, filler: "running" }),
+  "fill-last-byte-down": filling({ nodes: 1, small: 1, leader: 1, filler: "down" }),
   "few-descriptors": on(fewFiles, runFewFiles, proveFewFiles),
   "little-memory": on((path) => new LittleMemoryTestbed(path), runLittleMemory, proveLittleMemory),
   "slow-subscriber": onLoopback(runSlow),

@@ -17,7 +17,7 @@ import type { Options } from "../../lib/options.ts";
 import { ProxyNetwork } from "../../lib/proxy-network.ts";
 import { delay, inParallel } from "../../lib/support.ts";
 import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.ts";
-import { Fleet } from "../memory/fleet.ts";
+import { Fleet } from "../harness/fleet.ts";
 import { BufferWatch, TOGETHER, WRITE_QUEUE } from "./buffer-watch.ts";
 import { LimitedTestbed } from "./limited-testbed.ts";
 import { assertRecovered, MixedLoad, PICTURE_BYTES } from "./mixed-load.ts";

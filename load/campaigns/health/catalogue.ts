@@ -13,8 +13,8 @@ import { NamespaceTestbed } from "../faults/namespaces.ts";
 import { fewFiles } from "../faults/scarcity.ts";
 import { ToolTestbed, withVariables } from "../faults/tool-testbed.ts";
 import { until } from "../harness/campaign.ts";
+import { Fleet, PREFIX } from "../harness/fleet.ts";
 import { openClient } from "../harness/strict-client.ts";
-import { Fleet, PREFIX } from "../memory/fleet.ts";
 import type { Expected } from "./diagnosis.ts";
 import { runHealthy } from "./healthy.ts";
 import { type Group, type Injected, type Outcome, type Roles, type Rules, runScenario } from "./scenario.ts";
@@ -192,7 +192,7 @@ function dataLost(lose: (site: Site, victim: ClusterNode) => Promise<void>): Sce
 
 export const CATALOGUE = {
   "kill-leader": killed("leader"),
-  "kill-follower": killed("follower", { alert: "JangadaQuorumAtRisk" }),
+  "kill-follower": killed("follower", { alerts: ["JangadaQuorumAtRisk"] }),
   "kill-majority": on(loopback, async ({ leader, follower, other }) => {
     await Promise.all([leader.kill(), follower.kill()]);
     const repair = () => Promise.all([leader.start(), follower.start()]);
@@ -229,7 +229,7 @@ export const CATALOGUE = {
     for (const { id } of all) await testbed.disturb(id, 0.15, 0);
     return { groups: [{ at: all, kinds: LINK_KINDS }], repair: () => testbed.heal() };
   }),
-  "link-followers": brokenLink("other", { alert: "JangadaLinkBroken" }),
+  "link-followers": brokenLink("other", { alerts: ["JangadaLinkBroken"] }),
   "link-leader": brokenLink("leader"),
   "clock-follower": wrongClock("follower", -25 * HOUR_MS),
   "clock-leader": wrongClock("leader", 25 * HOUR_MS),
@@ -249,8 +249,9 @@ export const CATALOGUE = {
       const groups = [{ at: all, kinds: ["disk_full"], about: [id], isCritical: true }];
       return { groups, repair: () => testbed.free(id) };
     },
+    { alerts: ["JangadaDiskFull", "JangadaMemberPaused"] },
   ),
-  "hung-follower": hungDisk("follower", { alert: "JangadaDiskHung" }),
+  "hung-follower": hungDisk("follower", { alerts: ["JangadaDiskHung"] }),
   "hung-leader": hungDisk("leader", { handovers: [0, 1] }),
   "hung-single": hungDisk("leader", { size: 1 }),
   "slow-follower": slowDisks(({ follower }) => [follower], 0),

@@ -1,11 +1,11 @@
 /**
- * `npm run campaign health -- [--only SCENARIOS] [--minutes 10]`: injects each lasting fault, and checks that every
- * member reports it within a minute, and no longer reports it after the repair. `--minutes` is the duration of the
- * scenario `healthy`.
+ * `npm run campaign health -- [--only SCENARIOS] [--minutes 10] [--parallel 1]`: injects each lasting fault, and checks
+ * that every member reports it within a minute, and no longer reports it after the repair. `--minutes` is the duration
+ * of the scenario `healthy`. The scenarios mostly wait, so several can run at once.
  */
 
 import { Options } from "../../lib/options.ts";
-import { runMain, setDeadline } from "../../lib/support.ts";
+import { inParallel, runMain, setDeadline } from "../../lib/support.ts";
 import { markdownTable } from "../../lib/table.ts";
 import { inDirectory, messageOf } from "../harness/campaign.ts";
 import { CATALOGUE, SCENARIO_NAMES } from "./catalogue.ts";
@@ -38,21 +38,21 @@ function notRun(error: unknown): Outcome {
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["only", "minutes"]);
+  const given = new Options(["only", "minutes", "parallel"]);
   const names = given.words("only", SCENARIO_NAMES);
   const healthyMs = given.number("minutes", 10) * 60_000;
   setDeadline(names.length * SCENARIO_MS_MAX + healthyMs, "health campaign");
   const rows: string[][] = [];
   let violations = 0;
-  for (const name of names) {
-    console.log(`${name}:`);
+  await inParallel(names.length, given.number("parallel", 1), async (at) => {
+    const name = names[at] as (typeof names)[number];
     const outcome = await inDirectory("health", (directory) =>
       CATALOGUE[name](directory, healthyMs).catch(notRun),
     );
-    console.log(`  ${outcome.diagnosis}`);
-    rows.push(rowOf(name, outcome));
+    console.log(`${name}: ${outcome.diagnosis}; violations ${outcome.violations.length}`);
+    rows[at] = rowOf(name, outcome);
     violations += outcome.violations.length;
-  }
+  });
   console.log(`\n${markdownTable(COLUMNS, rows)}\n\nviolations ${violations}`);
   return violations === 0 ? 0 : 1;
 }

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
-import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../../../load/campaigns/memory/fleet.ts";
+import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../../../load/campaigns/harness/fleet.ts";
 import { ClusterNode } from "../../../load/lib/cluster-node.ts";
 import { askOnce } from "../../../load/lib/http-client.ts";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";

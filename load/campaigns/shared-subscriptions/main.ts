@@ -1,10 +1,11 @@
 /**
  * Millions of readings wait for three Paho workers of an ordered shared subscription, on three nodes with a kernel
  * memory limit. One reading crashes every worker that gets it. One truck is denied before the workers start and another
- * while they work, their password is replaced, and the leader is killed. Every other permitted reading must be processed
- * in order, and the bad one must be the only dead letter. The denied readings must arrive once the rules are removed.
+ * while they work. A fourth worker joins, stalls and is killed, the workers' password is replaced, and the leader is
+ * killed. Every other permitted reading must be processed in order, and the bad one must be the only dead letter. The
+ * denied readings must arrive once the rules are removed.
  *
- *   npm run campaign share-backlog -- [--readings 5000000] [--trucks 1000] [--memory 512] [--seed N]
+ *   npm run campaign shared-subscriptions -- [--readings 5000000] [--trucks 1000] [--memory 512] [--seed N]
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,9 +22,9 @@ import { formatNumber } from "../../lib/table.ts";
 import { LoopbackTestbed, type Place } from "../../lib/testbed.ts";
 import { Campaign, PATIENCE_MS, runCases, untilEqual } from "../harness/campaign.ts";
 import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.ts";
-import { startWorker, type WorkerPlan } from "../ordered-shares/workers.ts";
 import { type BadReading, Ledger } from "./ledger.ts";
 import { Supervisor } from "./supervisor.ts";
+import { startWorker, type WorkerPlan } from "./workers.ts";
 
 const BAD_PAYLOAD = "unreadable";
 /** The most worker restarts that the bad reading may cause. */
@@ -118,9 +119,10 @@ class Run {
     await this.#timed("published", () => this.#publish());
     await this.#expectBacklog(this.#total);
     await this.#admin.deny("@users", ["read", "write"], STOLEN);
-    const supervisor = new Supervisor(this.#plans);
+    const supervisor = new Supervisor();
+    for (const plan of this.#plans) supervisor.add(plan);
     try {
-      await this.#timed("processed", () => this.#drain());
+      await this.#timed("processed", () => this.#drain(supervisor));
       await this.#checkBadReading(supervisor.crashesAtMs);
       await this.#timed("processed once the deny rules were removed", () => this.#allowTrucks());
     } finally {
@@ -152,15 +154,20 @@ class Run {
   }
 
   /** Plays the events while the workers process all permitted readings, and returns the number of those. */
-  async #drain(): Promise<number> {
+  async #drain(supervisor: Supervisor): Promise<number> {
     const ledger = this.#ledger;
     const { perTruck, trucks } = this.#size;
     const reach = async (part: number, event: string): Promise<void> => {
       await this.#follow(() => ledger.processed >= part * this.#total);
       this.#campaign.log(`  after ${formatNumber(ledger.processed)} readings, ${event}`);
     };
+    await reach(0.1, "a fourth worker joins");
+    supervisor.add({ ...(this.#plans[0] as WorkerPlan), name: "worker-4", level: 5, receiveMaximum: 20 });
     await reach(0.2, "a second truck is denied");
     await this.#admin.deny("@users", ["read", "write"], SOLD);
+    await this.#follow(() => ledger.byWorker.size > this.#plans.length);
+    await reach(0.25, "the fourth worker stalls and is killed");
+    await supervisor.stallAndKill("worker-4");
     await reach(0.4, "the workers' password is replaced");
     const change = JSON.stringify({ generatePassword: true });
     const { password } = await this.#ask<Account>("PATCH", "/access/users?name=ingest", change, JSON_BODY);
@@ -296,8 +303,8 @@ runMain(() => {
   const trucks = given.number("trucks", 1_000, 10);
   const perTruck = Math.ceil(given.number("readings", 5_000_000, 100 * trucks) / trucks);
   const size = { trucks, perTruck, memoryMib: given.number("memory", 512) };
-  setDeadline(DEADLINE_MS, "share-backlog campaign");
-  return runCases("share-backlog", [`share-backlog campaign, --seed ${seed}`], (_, directory) =>
+  setDeadline(DEADLINE_MS, "shared-subscriptions campaign");
+  return runCases("shared-subscriptions", [`shared-subscriptions campaign, --seed ${seed}`], (_, directory) =>
     runCampaign(directory, size, seededRandom(seed)),
   );
 });

@@ -3,8 +3,8 @@
 import { connectAsync, ErrorWithReasonCode, type IClientOptions, type MqttClient } from "mqtt";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { waitUntil } from "../../lib/support.ts";
-import type { Violation } from "../harness/campaign.ts";
-import { ClientStore, type Outbound, openClient, type StrictClient } from "../harness/strict-client.ts";
+import type { Violation } from "./campaign.ts";
+import { ClientStore, type Outbound, openClient, type StrictClient } from "./strict-client.ts";
 
 export const QUOTA_EXCEEDED = 0x97;
 export const PREFIX = "fleet/device-";

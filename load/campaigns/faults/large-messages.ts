@@ -18,7 +18,7 @@ function payloadOf(serial: number): string {
   return `${serial} `.padEnd(SERIAL_BYTES) + PADDING;
 }
 
-export class Bulk {
+export class LargeMessages {
   /** The sequence numbers of the acknowledged messages, by topic. */
   readonly #kept = new Map<string, number[]>(TOPICS.map((topic) => [topic, []]));
   /** The sequence numbers of the publishes whose outcome is unknown because the cluster was busy. */
