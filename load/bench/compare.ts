@@ -16,7 +16,6 @@ const SIZES = [
   "windows",
   "writers",
   "bytes",
-  "messages",
   "devices",
   "days",
   "connections",

@@ -10,25 +10,10 @@ function here(name: string, summary: string): Program {
 }
 
 await launch("bench", {
-  node: comparison(
-    "http,mqtt-fanout,mqtt-qos1,grants,logins",
-    "one node beside its peers, or beside --old BUILT_CHECKOUT",
-  ),
-  withdrawal: comparison(
-    "denials,revocations",
-    "fan-out with ten deny rules, and logins with 100,000 revocations",
-  ),
+  node: comparison("http,mqtt-fanout,mqtt-qos1", "one node beside its peers, or beside --old BUILT_CHECKOUT"),
   house: comparison("house", "disk writes, CPU and memory for 50 devices, beside NATS and mosquitto"),
   subscribers: comparison("subscribers", "CPU, memory and network with 0 to 1,000 mosquitto_sub processes"),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
-  "ordered-share": comparison(
-    "ordered-share",
-    "the rate of an ordered shared subscription, beside an unordered one",
-  ),
-  "share-backlog": comparison(
-    "share-backlog",
-    "a shared subscription drains a backlog, beside NATS JetStream",
-  ),
   resources: comparison("writes,heap,burst", "bytes written to disk, held in memory and allocated"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
   failover: comparison("failover", "the pause in writes when the leader is killed, beside NATS JetStream"),
@@ -43,8 +28,6 @@ await launch("bench", {
   consumers: comparison("pulling", "workers on three nodes, beside NATS JetStream"),
   http2: comparison("http2,http2-rates", "fan-out over HTTP/2, beside HTTP/1.1 with TLS and Centrifugo"),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
-  history: comparison("history", "the size of two million readings, and the time to read them"),
-  publishers: comparison("publishers", "the disk space and CPU time that recording publishers costs a fleet"),
   series: comparison("series", "charts of five years of readings, beside InfluxDB 1"),
   demo: comparison("live-app", "one live app, built in three ways"),
   costs: here("costs/main", "the CPU time of every feature through each interface, at two sizes"),
@@ -58,7 +41,6 @@ await launch("bench", {
   ),
   publishing: here("publishing", "the publish rate of the JavaScript client, beside --old BUILT_CHECKOUT"),
   watch: here("watch", "the time until a watched map is complete, and the cost of a change in it"),
-  hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
   neighbours: here("neighbours/main", "the waits of a light client beside a busy one, on one node and three"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });

@@ -72,12 +72,4 @@ export class Administrator {
   async deny(to: string, rights: readonly ("read" | "write")[], filter: string): Promise<void> {
     await post(this.#http, "/access/deny", { to, rights, filter }, this.account);
   }
-
-  async setIssuer(name: string, settings: object): Promise<void> {
-    await post(this.#http, `/access/issuers?name=${name}`, settings, this.account, "PUT");
-  }
-
-  async revokeToken(issuer: string, id: string): Promise<void> {
-    await post(this.#http, "/access/revocations", { issuer, id }, this.account);
-  }
 }

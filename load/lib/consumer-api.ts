@@ -26,7 +26,7 @@ export const BATCH_BODY = { "content-type": "application/x-ndjson" } as const;
 type Method = Parameters<HttpConnection["ask"]>[0];
 
 /** Sends and reads JSON. Rejects for a status other than 2xx. */
-export async function askJson<Shape>(
+async function askJson<Shape>(
   connection: HttpConnection,
   method: Method,
   path: string,

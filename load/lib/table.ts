@@ -22,11 +22,6 @@ export function renderText(table: Table): string {
   return [table.title, renderLine(head), rule, ...rest.map(renderLine), ...(table.notes ?? [])].join("\n");
 }
 
-export function renderMarkdown(table: Table): string {
-  const notes = (table.notes ?? []).map((note) => `\n${note}`);
-  return [`## ${table.title}\n`, markdownTable(table.columns, table.rows, "right"), ...notes].join("\n");
-}
-
 /** Renders a table without a title or notes. `align` applies to all columns but the first. */
 export function markdownTable(
   columns: Table["columns"],

@@ -3,7 +3,6 @@
  * every message, so that generating the load costs the same CPU time for both servers.
  */
 import type { Socket } from "node:net";
-import type { Account } from "../../lib/accounts.ts";
 import { drainSocket } from "../../lib/drain-socket.ts";
 import { PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.ts";
 import { connectMqtt } from "../../lib/mqtt-socket.ts";
@@ -14,8 +13,6 @@ export type Protocol = "mqtt" | "nats";
 
 export interface Target extends Address {
   readonly protocol: Protocol;
-  /** The credentials, which only MQTT uses. */
-  readonly account?: Account | undefined;
   readonly payloadBytes: number;
 }
 

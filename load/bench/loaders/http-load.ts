@@ -6,7 +6,6 @@
  *   follow ScheduleArgs -> Answers      on a schedule, over as many connections as that takes
  */
 import type { Socket } from "node:net";
-import { type Account, basic } from "../../lib/accounts.ts";
 import { drainSocket } from "../../lib/drain-socket.ts";
 import { serveCommands } from "../../lib/loader.ts";
 import { LatencyHistogram } from "../../lib/statistics.ts";
@@ -20,7 +19,6 @@ import { Pool } from "./fleet/stream-clients.ts";
 const ANSWER_MS_MAX = 30_000;
 
 export interface HttpLoadArgs extends PostRoute {
-  readonly account?: Account | undefined;
   readonly connections: number;
   readonly payloadBytes: number;
   /** The sequence number of the first payload. */
@@ -42,9 +40,7 @@ export interface HttpLoadReport {
 
 async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   const latencies = new LatencyHistogram();
-  const login = args.account === undefined ? "" : `Authorization: ${basic(args.account)}\r\n`;
-  const route = { ...args, headers: (args.headers ?? "") + login };
-  const template = Buffer.from(postOf(route, numberedPayload(args.base, args.payloadBytes)));
+  const template = Buffer.from(postOf(args, numberedPayload(args.base, args.payloadBytes)));
   const sequenceAt = template.lastIndexOf(String(args.base));
   const sockets: Socket[] = [];
   let [sequence, answered, refused, running] = [args.base, 0, 0, true];

@@ -5,7 +5,6 @@
  *   run FanoutArgs -> FanoutReport
  */
 import type { Socket } from "node:net";
-import type { Account } from "../../lib/accounts.ts";
 import { serveCommands } from "../../lib/loader.ts";
 import { publishPacket } from "../../lib/mqtt-packets.ts";
 import { connectMqtt, openMqttDrain } from "../../lib/mqtt-socket.ts";
@@ -23,10 +22,7 @@ import {
 } from "../clients/sequence.ts";
 
 export interface FanoutArgs extends Address, Timing {
-  readonly account?: Account | undefined;
   readonly topic: string;
-  /** What the subscribers subscribe to, if not `topic` itself. */
-  readonly filter?: string | undefined;
   readonly subscribers: number;
   readonly samples: number;
   /** The limit on messages that are published but not yet received by the average subscriber. */
@@ -100,7 +96,7 @@ class Fanout {
   }
 
   async #openSubscriber(at: number): Promise<void> {
-    const { host, port, topic, filter = topic, samples, account } = this.#args;
+    const { host, port, topic, samples } = this.#args;
     const sampled = at < samples;
     const tally = new SequenceTally();
     if (sampled) {
@@ -110,9 +106,8 @@ class Fanout {
     await openMqttDrain({
       host,
       port,
-      account,
       clientId: `fanout-${at}`,
-      filter,
+      filter: topic,
       qos: 0,
       onPayload: sampled ? (payload) => tally.add(readSequence(payload, SEQUENCE_AT)) : undefined,
       onBytes: (length) => {

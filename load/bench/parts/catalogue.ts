@@ -5,34 +5,26 @@ import { setDeadline, temporaryIsMemory } from "../../lib/support.ts";
 import { renderText } from "../../lib/table.ts";
 import { newOverOld, type Row, tableOf } from "../report.ts";
 import type { Settings } from "../rounds.ts";
-import { grants, logins } from "./access.ts";
 import { cluster } from "./cluster.ts";
 import { conditional } from "./conditional.ts";
 import { pulling } from "./consumers.ts";
 import { deployed } from "./deployed.ts";
 import { failover } from "./failover.ts";
 import { broadcast, pairs, share, streams } from "./fleet.ts";
-import { history } from "./history.ts";
 import { house } from "./house.ts";
 import { http } from "./http.ts";
 import { http2, http2Rates } from "./http2.ts";
 import { liveApp } from "./live-app.ts";
 import { fanout, qos1, qos2 } from "./mqtt.ts";
-import { orderedShare } from "./ordered-share.ts";
-import { publishers } from "./publishers.ts";
 import { burst, heap, writes } from "./resources.ts";
 import { series } from "./series.ts";
-import { shareBacklog } from "./share-backlog.ts";
 import { subscribers } from "./subscribers.ts";
-import { denials, revocations } from "./withdrawal.ts";
 
 export const PARTS = {
   house,
   subscribers,
   pairs,
   share,
-  "ordered-share": orderedShare,
-  "share-backlog": shareBacklog,
   broadcast,
   "mqtt-fanout": fanout,
   streams,
@@ -47,13 +39,7 @@ export const PARTS = {
   conditional,
   "mqtt-qos2": qos2,
   pulling,
-  history,
   series,
-  grants,
-  logins,
-  denials,
-  revocations,
-  publishers,
   writes,
   heap,
   burst,

@@ -1,5 +1,4 @@
 /** Compares MQTT brokers: fan-out at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
-import type { Account } from "../../lib/accounts.ts";
 import type { Address } from "../../lib/server.ts";
 import { formatNumber } from "../../lib/table.ts";
 import { MEASURED_BASE, ordersDiffer } from "../clients/sequence.ts";
@@ -37,8 +36,6 @@ const OUTSTANDING = 500_000;
 /** The most messages in flight at QoS 0. mochi drops messages once 8,192 wait for a subscriber. */
 const WINDOW_MAX = 8_000;
 
-type Client = Broker & { readonly account?: Account | undefined };
-
 /** Checks a fan-out. MQTT allows a broker to drop QoS 0 messages, but its rate is then not comparable. */
 export function judgeFanout(report: Omit<FanoutReport, "figures">, subscribers: number): string {
   const { samples, closed } = report;
@@ -65,23 +62,16 @@ export function judgeQos2({
   return inOrder ? overloaded({ undelivered: published - delivered }) : "OUT OF ORDER";
 }
 
-export function fanningOut(
-  settings: Settings,
-  subscribers: number,
-  topic = "bench/fanout",
-  filter = topic,
-): Measure<Client> {
-  return async ({ mqtt, account }, group) => {
+function fanningOut(settings: Settings, subscribers: number): Measure<Broker> {
+  return async ({ mqtt }, group) => {
     const load = {
-      topic,
-      filter,
+      topic: "bench/fanout",
       subscribers,
       samples: SAMPLES,
       window: Math.min(WINDOW_MAX, OUTSTANDING / subscribers),
     };
     const args: FanoutArgs = {
       ...mqtt,
-      account,
       ...timing(settings, group, warmUpFor(group, warmUpMsOf(settings.seconds))),
       ...load,
     };
@@ -90,12 +80,11 @@ export function fanningOut(
   };
 }
 
-export function manyPublishers(settings: Settings, prefix = "bench/qos1"): Measure<Client> {
-  return async ({ mqtt, account }, group) => {
+function manyPublishers(settings: Settings): Measure<Broker> {
+  return async ({ mqtt }, group) => {
     const load = {
-      channels: Array.from({ length: 50 }, (_, index) => `${prefix}/${index}`),
+      channels: Array.from({ length: 50 }, (_, index) => `bench/qos1/${index}`),
       window: 20,
-      account,
     };
     const args: PublishArgs = {
       ...mqtt,

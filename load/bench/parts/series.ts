@@ -14,7 +14,7 @@ import { freePort, waitUntil } from "../../lib/support.ts";
 import { formatNumber } from "../../lib/table.ts";
 import { type Build, builds, type Contestant, type Group, HOST, installed } from "../contestants.ts";
 import { type Reading, readingsOf } from "../history/fill.ts";
-import { KEEP_ALL, settle } from "../history/reader.ts";
+import { KEEP_ALL, settle } from "../history/settle.ts";
 import { contest, type Measure, type Part } from "../rounds.ts";
 
 const DAYS = 1_827;

@@ -44,9 +44,8 @@ The servers and the load generator run on one machine. Unless a section says oth
 the servers start each run with an empty store. Each run checks that its messages arrived. Servers on Node.js
 usually get a longer warm-up than the others, because they compile their code as they run.
 
-Short runs can miss the pauses of occasional work, such as saving a snapshot.
-[The one-hour benchmark](../docs/internals/benchmarks.md#the-one-hour-benchmark) includes them. Your hardware will give other
-figures, so [measure your own workload](../docs/operations/measuring.md) before you size a server.`;
+Short runs can miss the pauses of occasional work, such as saving a snapshot. Your hardware will give other figures, so
+[measure your own workload](../docs/operations/measuring.md) before you size a server.`;
 
 const chartFile = (name: string): string => `${RESULTS_DIRECTORY}/${name}.svg`;
 

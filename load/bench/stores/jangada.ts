@@ -1,17 +1,14 @@
 /** Starts a Jangada cluster with default settings, so a majority syncs every write before it is acknowledged. */
-import { Administrator, post } from "../../lib/accounts.ts";
 import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.ts";
 import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.ts";
 import { IDLE_TRANSACTION } from "../../lib/retained-api.ts";
 import type { Address, Server } from "../../lib/server.ts";
 import { waitUntil } from "../../lib/support.ts";
-import { mqttWorker } from "../clients/backlog-workers.ts";
 import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.ts";
 import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.ts";
 import type { Settings } from "../rounds.ts";
 import {
   at,
-  type Backlogs,
   type Buckets,
   DIRECT,
   judgeStored,
@@ -208,42 +205,6 @@ export function jangadaQueue(settings: Settings): Contestant<Queue>[] {
           return view?.lag === 0 ? view.done : 0;
         };
         return (await leaderOf(servers)) === leader ? judgeStored(servers, done, jobs) : "THE LEADER CHANGED";
-      },
-    };
-  });
-}
-
-/** Returns a cluster of three nodes with a shared subscription for each crew, whose workers connect to the leader. */
-export function jangadaBacklogs(settings: Settings): Contestant<Backlogs>[] {
-  return builds<Backlogs>(settings, "", async (group, build) => {
-    const servers = await startThree(group, build);
-    const { http } = at(servers, await leaderOf(servers));
-    const admin = await Administrator.first(http);
-    const asAdmin = servers.map((server) => ({ ...server, http: { ...server.http, login: admin.account } }));
-    const leader = async (): Promise<Server> => at(servers, await leaderOf(asAdmin));
-    const [trusted, restricted] = [await admin.addUser("trusted"), await admin.addUser("restricted")];
-    await admin.grant("@users", ["read"], "#");
-    const route: Backlogs["route"] = async (_, { isDenied }) => ({
-      ...(await leader()).mqtt,
-      account: isDenied ? restricted : trusted,
-    });
-    return {
-      protocol: "mqtt",
-      route,
-      async prepare(backlog, crews) {
-        const { stream } = backlog;
-        for (const crew of crews) {
-          if (crew.isOrdered)
-            await post(http, `/shares?name=${crew.group}`, { order: "topic" }, admin.account, "PUT");
-          for (let index = 0; index < crew.workers; index++) {
-            const terms = { ...(await route(backlog, crew)), stream, group: crew.group };
-            const { socket, subscribe } = await mqttWorker(terms, index);
-            await subscribe(`$share/${crew.group}/${stream}/#`, 1);
-            socket.destroy();
-          }
-        }
-        await admin.deny(restricted.name, ["read"], `${stream}/0`);
-        return { ...(await leader()).mqtt, account: admin.account };
       },
     };
   });

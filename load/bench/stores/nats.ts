@@ -28,7 +28,6 @@ import {
 } from "../contestants.ts";
 import {
   at,
-  type Backlogs,
   type Buckets,
   DIRECT,
   judgeStored,
@@ -235,16 +234,6 @@ async function addConsumer(nodes: readonly Address[], stream: string, name: stri
   const { cluster } = await ask(at(nodes, 0), ({ consumers }) => consumers.add(stream, config));
   if (cluster?.leader === undefined) throw new Error("the consumer has no leader");
   return named(nodes, cluster.leader);
-}
-
-/** Returns a cluster of three nodes with one stream, and a consumer for each crew. */
-export function natsBacklogs(): Contestant<Backlogs> {
-  return contestantOf<Backlogs>((nodes) => ({
-    protocol: "nats",
-    prepare: async ({ stream }) =>
-      named(nodes, await createStream(at(nodes, 0), stream, { subjects: [`${stream}.*`] })),
-    route: ({ stream }, { group }) => addConsumer(nodes, stream, group),
-  }));
 }
 
 /** Returns a cluster of three nodes with a consumer. Its defaults match Jangada's: 1,000 messages in flight, for 30 s each. */

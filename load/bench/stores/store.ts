@@ -1,5 +1,4 @@
 /** The interfaces through which the benchmarks use a cluster, and check what it has stored. */
-import type { Account } from "../../lib/accounts.ts";
 import type { Child } from "../../lib/children.ts";
 import type { Address } from "../../lib/server.ts";
 import { waitUntil } from "../../lib/support.ts";
@@ -26,37 +25,6 @@ export interface Queue {
   addConsumer(channel: string): Promise<Address>;
   /** Returns "ok" if exactly `jobs` jobs are acknowledged and none is left, and otherwise the failure. */
   prove(channel: string, jobs: number): Promise<string>;
-}
-
-/** Messages that are published in turn to topics or subjects with the prefix `stream`. */
-export interface Backlog {
-  readonly stream: string;
-  /** The number of messages, which is a multiple of the number of topics. */
-  readonly messages: number;
-  readonly topics: number;
-  readonly payloadBytes: number;
-}
-
-/** The workers of a shared subscription or consumer with the name `group`. */
-export interface Crew {
-  readonly group: string;
-  readonly workers: number;
-  readonly isOrdered: boolean;
-  /** Whether the workers may not read one of the topics. */
-  readonly isDenied: boolean;
-  /** Whether one of the workers acknowledges nothing. */
-  readonly hasStalled: boolean;
-}
-
-type Login = Address & { readonly account?: Account };
-
-/** A cluster on which a backlog waits for several crews. */
-export interface Backlogs {
-  readonly protocol: "mqtt" | "nats";
-  /** Creates what has to exist before the backlog is published, and returns the node to publish to. */
-  prepare(backlog: Backlog, crews: readonly Crew[]): Promise<Login>;
-  /** Returns the node to which a crew connects. Call it once for each crew. */
-  route(backlog: Backlog, crew: Crew): Promise<Login>;
 }
 
 /** Servers that keep a version with each value. */
