@@ -30,6 +30,7 @@ export class ClusterNode {
   readonly place: Place;
   #flags: readonly string[];
   readonly #nodeArgs: readonly string[];
+  #build: { readonly program: string; readonly flags: readonly string[] } | undefined;
   #server: Server | undefined;
   #paused = false;
   #memberId = 0;
@@ -71,6 +72,11 @@ export class ClusterNode {
     );
   }
 
+  /** Sets the program of the node's next starts, and the flags that only this program gets. */
+  useBuild(program: string, flags: readonly string[] = []): void {
+    this.#build = { program, flags };
+  }
+
   get isEdge(): boolean {
     return this.#flags.includes("--edge-of");
   }
@@ -105,7 +111,8 @@ export class ClusterNode {
   }
 
   #options(): ServerOptions {
-    const { http, mqtt, peer, advertised, launcher, program, dataDir, logFile } = this.place;
+    const { http, mqtt, peer, advertised, launcher, dataDir, logFile } = this.place;
+    const { program, flags: ofBuild } = this.#build ?? { program: this.place.program, flags: [] };
     const advertise = `${advertised.host}:${advertised.port}`;
     const ofMember = [
       ...["--node-id", String(this.id)],
@@ -113,7 +120,7 @@ export class ClusterNode {
       ...["--peer-port", String(peer.port)],
       ...(advertised === peer ? [] : ["--peer-advertise", advertise]),
     ];
-    const flags = [...(this.isEdge ? [] : ofMember), ...this.place.flags, ...this.#flags];
+    const flags = [...(this.isEdge ? [] : ofMember), ...this.place.flags, ...this.#flags, ...ofBuild];
     return {
       dataDir: this.isEdge ? null : dataDir,
       httpPort: http.port,

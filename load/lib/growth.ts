@@ -12,9 +12,7 @@ export interface Limit {
   readonly name: string;
   /** The growth allowed over the second half of a run. It does not depend on the run's length, because a leak eventually exceeds any bound. */
   readonly gainMax: number;
-  /** The growth allowed, as a fraction of the median. It applies only if it is larger than `gainMax`. */
-  readonly share?: number;
-  /** Whether only the lowest value in each of `PARTS` intervals counts. This suits a figure that oscillates with garbage collection. */
+  /** Whether only the lowest value in each of `PARTS` intervals counts. This suits a figure with large outliers. */
   readonly byLows?: boolean;
 }
 
@@ -28,14 +26,14 @@ export interface Trend {
 
 /** Computes a figure's trend. A point's `x` is in seconds. The check fails if the second half has fewer than `pointsMin` points. */
 export function judgeGrowth(all: readonly Point[], seconds: number, limit: Limit, pointsMin: number): Trend {
-  const { name, share = 0, byLows } = limit;
+  const { name, gainMax, byLows } = limit;
   const half = seconds / 2;
   const late = all.filter(({ x }) => x > half);
   const parts = groupBy(late, ({ x }) => Math.min(PARTS, Math.ceil(((x - half) / half) * PARTS)));
   const lows = [...parts.values()].map((part) => part.reduce((low, one) => (one.y < low.y ? one : low)));
   const points = byLows ? lows : late;
   const middle = median(points.map(({ y }) => y));
-  const [gain, gainMax] = [slopeWithin(points) * half, Math.max(limit.gainMax, share * middle)];
+  const gain = slopeWithin(points) * half;
   return { name, median: middle, gain, gainMax, isFlat: late.length >= pointsMin && gain <= gainMax };
 }
 

@@ -1,4 +1,5 @@
 /** The types in which the rows of the benchmark are written, and the sizes that many of them share. */
+import type { FeatureName } from "../../features.ts";
 import type { Context } from "./context.ts";
 import { USED } from "./used-node.ts";
 
@@ -28,6 +29,8 @@ export type Size = readonly [usual: number, unit: string];
 /** An operation, which becomes one row for each interface that offers it. */
 export interface Feature extends Partial<Record<Interface, Setup>> {
   readonly name: string;
+  /** The product's feature that the operation belongs to. */
+  readonly of: FeatureName;
   /** Says what one operation is. */
   readonly work: string;
   /** A feature without a size is measured once, on an empty node. */

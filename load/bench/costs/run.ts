@@ -18,7 +18,7 @@ import { cellsOf, type Line } from "./table.ts";
 import { measureRate, RATES } from "./three-nodes.ts";
 
 /** `storage` comes first, while the nodes hold exactly their initial state. `access` is last, because authentication stays on. */
-const GROUPS = { storage, publishing, sessions, streams, readings, jobs, inspecting, access };
+export const GROUPS = { storage, publishing, sessions, streams, readings, jobs, inspecting, access };
 const RATES_GROUP = "three-nodes";
 
 /** The default time for which a row is measured on each server. */

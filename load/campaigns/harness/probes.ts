@@ -25,7 +25,7 @@ export async function waitForTransactions({ nodes, edges }: Cluster): Promise<vo
   }
 }
 
-export async function withMqtt<Result>(
+async function withMqtt<Result>(
   node: ClusterNode,
   use: (client: MqttClient) => Promise<Result>,
 ): Promise<Result> {
@@ -84,7 +84,7 @@ export function scheduling(topic: string): Request[] {
   ]);
 }
 
-export async function delayedOf(
+async function delayedOf(
   ask: Ask,
   topic: string,
 ): Promise<{ readonly key: string; readonly due: number; readonly zone?: string }[]> {

@@ -12,6 +12,9 @@ export const GAIN_MAX = {
   "outside of the heap, MiB": 12,
   "timers and handles": 12,
   "series of metrics": 12,
+  sessions: 20,
+  /** Faults and floods delay most publishes, so only the fastest ones show whether the node itself gets slower. */
+  "fastest publish, ms": 10,
   "state file, MiB": 8,
   descriptors: 8,
   sockets: 8,

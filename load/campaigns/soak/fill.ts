@@ -1,7 +1,7 @@
 /**
  * Fills a node's bounded stores and caches before the soak test starts to measure, so that any later growth is a leak.
- * The normal load would take about an hour to fill them. They hold the stored messages, the newest messages, the
- * idempotency keys, the replies to requests, and the events of client connections.
+ * The normal load would take about an hour to fill them. They hold the idempotency keys, the replies to requests, and
+ * the events of client connections. The workload `retention` fills the message store.
  */
 
 import { HttpConnection, topicPath } from "../../lib/http-client.ts";
@@ -23,9 +23,6 @@ const REPLIES = 16_000;
 /** The number of clients to connect. A node keeps 18 MiB of connection events, which is enough for only 20,000 clients. */
 const CLIENTS = 22_000;
 const ASKERS = 192;
-const BATCHES = 88;
-const BATCH_MESSAGES = 64;
-const PAYLOAD_BYTES = 16 * 1024;
 
 /** The payload of the last filler messages. A stream that opens at a lagging node may still receive them, and has to ignore them. */
 export const FILLER = "x";
@@ -34,8 +31,8 @@ export const FILLER = "x";
 export async function fill(stage: Stage, topic: string): Promise<void> {
   const node = stage.site.cluster.node(LASTING_NODE);
   const idle: HttpConnection[] = [];
-  const publish = async (to: string, body: string, type: string, key?: string): Promise<void> => {
-    const headers = { "content-type": type, ...(key && { "idempotency-key": key }) };
+  const publish = async (to: string, body: string, key?: string): Promise<void> => {
+    const headers = { "content-type": "text/plain", ...(key && { "idempotency-key": key }) };
     const request: Request = ["POST", `${topicPath(to)}/messages`, body, headers];
     const connection = idle.pop() ?? new HttpConnection(stage.http(node));
     // Retry a failed request, because a busy machine can cause elections even before the first fault.
@@ -45,11 +42,9 @@ export async function fill(stage: Stage, topic: string): Promise<void> {
   await inParallel(CLIENTS, ASKERS, async (at) => {
     (await stage.connect(node, { clientId: `filling-${at}` }))?.breakOff();
   });
-  await inParallel(REPLIES, ASKERS, (at) => publish(`$reply/k${letters(43)}`, `{"id":${at}}`, "text/plain"));
-  const batch = Array.from({ length: BATCH_MESSAGES }, () => `"${letters(PAYLOAD_BYTES)}"\n`).join("");
-  await inParallel(BATCHES, 2, (at) => publish(topic, batch, "application/x-ndjson", `fill-${at}`));
+  await inParallel(REPLIES, ASKERS, (at) => publish(`$reply/k${letters(43)}`, `{"id":${at}}`));
   await inParallel(KEYS, ASKERS, (at) =>
-    publish(`${topic}/${Math.floor(at / KEYS_PER_TOPIC)}`, FILLER, "text/plain", `filling-${at}`),
+    publish(`${topic}/${Math.floor(at / KEYS_PER_TOPIC)}`, FILLER, `filling-${at}`),
   );
   for (const connection of idle) connection.close();
 }

@@ -27,7 +27,12 @@ export function trendOf(samples: readonly Sample[], name: Figure, seconds: numbe
     const age = Math.min(AGE_GROUPS, Math.floor(ageSeconds / AGE_SECONDS));
     return y === undefined ? [] : [{ group: `${node}/${age}`, x: atSeconds, y }];
   });
-  return judgeGrowth(points, seconds, { name, gainMax: GAIN_MAX[name] }, SAMPLES_MIN);
+  return judgeGrowth(
+    points,
+    seconds,
+    { name, gainMax: GAIN_MAX[name], byLows: name === "fastest publish, ms" },
+    SAMPLES_MIN,
+  );
 }
 
 export class Growth {

@@ -5,11 +5,12 @@ import type { Cluster } from "../../lib/cluster.ts";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { bytesUnder } from "../../lib/disk-use.ts";
 import { HttpConnection } from "../../lib/http-client.ts";
+import { sum } from "../../lib/statistics.ts";
 import type { Sample } from "./figures.ts";
 import { askMemory } from "./memory.ts";
 
 const MIB = 1024 * 1024;
-const METRICS_TIMEOUT_MS = 3_000;
+const ANSWER_TIMEOUT_MS = 3_000;
 
 function rssMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
@@ -45,12 +46,21 @@ function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]):
     }).length;
 }
 
-/** The number of time series in GET /metrics, or `null` if the node does not respond in time. */
-async function metricSeries(node: ClusterNode): Promise<number | null> {
-  using connection = new HttpConnection(node.http, METRICS_TIMEOUT_MS);
+/** Reads a node's metrics, and times a publish there. Returns `null` if the node does not serve in time. */
+async function askNode(node: ClusterNode): Promise<Sample["values"] | null> {
+  using connection = new HttpConnection(node.http, ANSWER_TIMEOUT_MS);
   try {
     const { status, body } = await connection.ask("GET", "/metrics");
-    return status === 200 ? body.split("\n").filter((line) => /^[a-z]/.test(line)).length : null;
+    if (status !== 200) return null;
+    const sinceMs = performance.now();
+    const published = await connection.ask("POST", "/topic/messages?topic=timed", "x");
+    return {
+      "series of metrics": body.split("\n").filter((line) => /^[a-z]/.test(line)).length,
+      sessions: sum(
+        [...body.matchAll(/^jangada_sessions(?:\{.*\})? (\d+)$/gm)].map(([, count]) => Number(count)),
+      ),
+      ...(published.status === 201 && { "fastest publish, ms": performance.now() - sinceMs }),
+    };
   } catch {
     return null;
   }
@@ -93,15 +103,15 @@ export async function sampleHeld(
 ): Promise<Sample[]> {
   const memory = await askMemory(node);
   const clients = memory === null ? 0 : clientsOf(node, descriptorsOf(node.child.pid));
-  const series = memory === null ? null : await metricSeries(node);
-  if (memory === null || series === null) return [];
+  const answers = memory === null ? null : await askNode(node);
+  if (memory === null || answers === null) return [];
   const values = {
     "live heap, MiB": memory.heapMiB,
     "compiled code, MiB": memory.codeMiB,
     "buffers held, MiB": memory.buffersMiB,
     "outside of the heap, MiB": memory.outsideMiB,
     "timers and handles": memory.resources - clients,
-    "series of metrics": series,
+    ...answers,
     "state file, MiB": bytesUnder(join(node.place.dataDir, "groups", "0", "state")) / MIB,
   };
   return [{ node: node.id, atSeconds, ageSeconds, values }];

@@ -1,4 +1,4 @@
-/** The soak test's processes: three members, two of them with workers, and an edge. Authentication is on, and every link has a proxy. */
+/** The soak test's processes: three members, two of them with workers, and an edge. Authentication is on, and links can be cut. */
 import { join } from "node:path";
 import { type Account, Administrator } from "../../lib/accounts.ts";
 import { Cluster } from "../../lib/cluster.ts";
@@ -18,9 +18,10 @@ const EDGE = MEMBERS + 1;
 export const SLOTS: readonly number[] = [0, 1, 2, 3];
 
 export const RETENTION_MIB = 48;
+export const SEGMENT_MIB = 17;
 /** Small files and limits, so that the log and the store are trimmed many times in a run. */
 const FLAGS = [
-  ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
+  ...["--log-segment-bytes", `${SEGMENT_MIB}MiB`, "--message-segment-bytes", `${SEGMENT_MIB}MiB`],
   ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", `${RETENTION_MIB}MiB`],
 ];
 
@@ -38,35 +39,48 @@ export function fullDiskFile(directory: string): string {
   return join(directory, "full-disk");
 }
 
-/** Starts the processes. `program` is the file of another build to run instead of this one. */
-export async function startSite(directory: string, program?: string): Promise<Site> {
+interface SiteOptions {
+  /** The file of another build to run instead of this one. */
+  readonly program?: string | undefined;
+  /** The number of edges. The features' workloads use only the first. */
+  readonly edges?: number;
+  /** Whether the links have no proxies. They then cannot be cut, but do not depend on this process having time for them. */
+  readonly isDirect?: boolean;
+}
+
+export async function startSite(
+  directory: string,
+  { program, edges = 1, isDirect = false }: SiteOptions = {},
+): Promise<Site> {
   const loopback = LoopbackTestbed.withSecret(directory);
   let account: Account | undefined;
-  const testbed = new ProxyNetwork({
-    async place(id): Promise<Place> {
-      const place = await loopback.place(id);
-      const http = {
-        ...place.http,
-        get login(): Account | undefined {
-          return account;
-        },
-      };
-      const workers = id === LASTING_NODE || id === EDGE ? [] : WORKER_FLAGS;
-      return { ...place, ...(program && { program }), http, flags: [...place.flags, ...workers] };
-    },
-  });
+  const place = async (id: number): Promise<Place> => {
+    const plain = await loopback.place(id);
+    const http = {
+      ...plain.http,
+      get login(): Account | undefined {
+        return account;
+      },
+    };
+    const workers = id === LASTING_NODE || (id >= EDGE && id < EDGE + edges) ? [] : WORKER_FLAGS;
+    return { ...plain, ...(program && { program }), http, flags: [...plain.flags, ...workers] };
+  };
+  const testbed = new ProxyNetwork({ place });
+  const network = isDirect ? Object.assign(new LoopbackTestbed(directory), { place }) : testbed;
   const clocks = new WallClocks(directory);
   const littleRoom = new URL("little-room.ts", import.meta.url);
   littleRoom.searchParams.set("while", fullDiskFile(directory));
   const nodeArgs = [...probeArgs(), ...clocks.nodeArgs, "--import", littleRoom.href];
-  const cluster = await Cluster.start({ size: MEMBERS, testbed, flags: FLAGS, nodeArgs });
+  const cluster = await Cluster.start({ size: MEMBERS, testbed: network, flags: FLAGS, nodeArgs });
   const members: Address[] = [];
   for (const slot of SLOTS.slice(0, MEMBERS)) {
     const target = (): ClusterNode => cluster.nodes[slot] ?? cluster.node(LASTING_NODE);
-    members.push(await testbed.relay(() => ({ id: target().id, address: target().http }), EDGE));
+    const relayed = () => testbed.relay(() => ({ id: target().id, address: target().http }), EDGE);
+    members.push(isDirect ? target().http : await relayed());
   }
   // Add the administrator before the edge starts, so that the edge knows that user from its first request.
   account = (await Administrator.first(cluster.node(LASTING_NODE).http)).account;
   const edge = await cluster.addEdge({ members });
+  while (cluster.edges.length < edges) await cluster.addEdge({ members });
   return { directory, cluster, edge, testbed, clocks };
 }

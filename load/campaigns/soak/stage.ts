@@ -1,5 +1,5 @@
 /**
- * The interface between the soak test and its features. Each file in features/ is one feature and exports `begin`. The feature
+ * The interface between the soak test and its features. Each file in features/ is a workload, and exports `begin`. It
  * gets a user with the file's name, who may read and write the topics under that name.
  */
 
@@ -128,9 +128,10 @@ export class Stage implements StageOptions {
     });
   }
 
-  /** Starts the tasks, and resolves when they have ended. A task that throws is a violation. */
+  /** Starts the tasks, and resolves when the load and all tasks have ended. A task that throws is a violation. */
   async load(): Promise<void> {
     this.goesOn = true;
+    this.run(() => this.rest(Number.POSITIVE_INFINITY));
     await Promise.all(
       this.#tasks.map((task) => task().catch((error) => this.report("stuck", messageOf(error)))),
     );

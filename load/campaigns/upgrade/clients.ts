@@ -114,7 +114,7 @@ export interface PublisherPlan {
   readonly report: Report;
 }
 
-const PAUSE_MS = 40;
+const PAUSE_MS = 100;
 const WINDOW = 5;
 /** One in this many requests is repeated at another node, although it succeeded. */
 const REPEATED_EACH = 8;

@@ -1,5 +1,5 @@
 /**
- * All clients of a round, and the checks on them: none was refused, every node has all messages, and each subscriber got every
+ * The clients that know every node, and the checks on them: none was refused, every node has all messages, and each subscriber got every
  * message once and in order.
  */
 
@@ -14,6 +14,7 @@ import { checkSessions, checkStores, checkStreams, readStore } from "../harness/
 import type { KeptSession } from "../harness/kept-session.ts";
 import { StallMeter } from "../harness/stall-meter.ts";
 import { type ClientEvents, type Level, openClient, type Will } from "../harness/strict-client.ts";
+import type { Stage } from "../soak/stage.ts";
 import { Book } from "./book.ts";
 import {
   FailoverClient,
@@ -52,14 +53,14 @@ export async function connectWithWill(
   };
 }
 
-export const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
+const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
 /** The topics with retained messages. Each has a single publisher, so that its last message is known. */
 const LAST_TOPICS = {
   http: ["upgrade/last/1", "upgrade/last/2"],
   mqtt: ["upgrade/last/3", "upgrade/last/4"],
 };
-export const RETAINED_TOPICS = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
-export const ALL_TOPICS = [...TOPICS, ...RETAINED_TOPICS, WILLS_TOPIC];
+const RETAINED_TOPICS = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
+const ALL_TOPICS = [...TOPICS, ...RETAINED_TOPICS, WILLS_TOPIC];
 const FILTER = "upgrade/#";
 const SHARE = `$share/crew/${FILTER}`;
 const SESSIONS = [
@@ -130,7 +131,10 @@ export class Crowd {
   }
 
   /** Connects all clients, spread over all nodes, and starts the load. */
-  async begin(): Promise<void> {
+  async begin(stage: Stage): Promise<void> {
+    // The store is full, and the final check needs all of the crowd's messages.
+    await stage.manage("PUT", `/retention?filter=${encodeURIComponent(FILTER)}`, { bytes: "256MiB" });
+    await stage.grant("@anonymous", ["read", "write"], FILTER);
     const { book, doors } = this;
     const report = this.#report;
     const plan = { book, topics: TOPICS, retain: false, report };

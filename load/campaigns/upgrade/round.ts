@@ -1,28 +1,23 @@
-/** Runs one upgrade under load. It restarts three nodes one after another with another build, on the same directories and ports. */
+/**
+ * Runs one upgrade. It restarts the soak test's processes one after another with another build, on the same directories
+ * and ports. The features' workloads check their guarantees, and the crowd checks that no client is refused.
+ */
 
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
-import { BuildTestbed } from "../../lib/build-testbed.ts";
-import { Cluster } from "../../lib/cluster.ts";
+import type { FeatureName } from "../../features.ts";
+import type { Cluster } from "../../lib/cluster.ts";
 import { ClusterNode } from "../../lib/cluster-node.ts";
-import { waitUntil } from "../../lib/support.ts";
-import { Campaign, type Violation } from "../harness/campaign.ts";
-import { countInLogs, WORKER_FLAGS, waitUntilReady } from "../harness/edges.ts";
+import { seededRandom, waitUntil } from "../../lib/support.ts";
+import { Campaign } from "../harness/campaign.ts";
+import { countInLogs, waitUntilReady } from "../harness/edges.ts";
 import { stopCleanly } from "../harness/node-ends.ts";
-import { alarms } from "./alarms.ts";
-import { consumersAndDelays } from "./consumers.ts";
+import { FeatureLoad } from "../soak/feature-load.ts";
+import { type Site, startSite } from "../soak/site.ts";
 import { Crowd, connectWithWill } from "./crowd.ts";
-import type { Feature } from "./feature.ts";
-import { OPEN_JOBS } from "./open-jobs.ts";
 import { patchAtAll } from "./patches.ts";
-import { presence } from "./presence.ts";
-import { publishers } from "./publishers.ts";
-import { retentionRules } from "./rules.ts";
-import { schemas } from "./schemas.ts";
-import { transactions } from "./transactions.ts";
 
-const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms, publishers, schemas];
 const WORKS = "works";
 /** The timeout for adopting the new cluster version. The leader asks the members for their versions every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;
@@ -60,123 +55,120 @@ async function outcomeOf(node: ClusterNode): Promise<string> {
   }
 }
 
-export const ORDERS = [
-  "leader-first",
-  "leader-last",
-  "killed",
-  "edges-first",
-  "edges-last",
-  "rollback",
-] as const;
-export type Order = (typeof ORDERS)[number];
+interface Variant {
+  /** When the leader is replaced. Before the leader goes last, the first member returns to the older build once. */
+  readonly leader: "first" | "last" | "any time";
+  /** Whether the edges are replaced before or after the members. */
+  readonly edges: "first" | "last";
+  /** Whether one of the members is killed instead of stopped. */
+  readonly kills?: true;
+  /** Whether all processes first try the new build, and are rolled back. */
+  readonly rollsBack?: true;
+  /** Whether the members restart after the upgrade, and the older build then tries to return. */
+  readonly restartsAfterwards?: true;
+}
 
-/** Returns whether this upgrade order runs on a cluster with edges and worker processes. */
-const hasEdges = (order: Order): boolean => order.startsWith("edges-") || order === "rollback";
+export const VARIANTS = {
+  "leader-first": { leader: "first", edges: "last", kills: true, restartsAfterwards: true },
+  rollback: { leader: "last", edges: "first", rollsBack: true },
+  "any-order": { leader: "any time", edges: "first", restartsAfterwards: true },
+} as const satisfies Record<string, Variant>;
 
-export interface RoundOptions {
-  readonly order: Order;
+interface RoundOptions {
+  readonly variant: Variant;
+  readonly features: readonly FeatureName[];
   /** Data directories and logs are made here. */
   readonly directory: string;
   /** The built program that the nodes begin with, and the one that takes its place. */
   readonly from: string;
   readonly to: string;
-  readonly random: () => number;
-  readonly log: (line: string) => void;
-}
-
-export interface RoundReport {
-  readonly violations: readonly Violation[];
-  readonly acknowledged: number;
-  /** The number of connections that ended because their node was stopped. The next field counts the failed attempts at stopped nodes. */
-  readonly ended: number;
-  readonly refused: number;
-  /** The longest time without any acknowledgement. */
-  readonly pauseMs: number;
+  readonly seed: number;
 }
 
 /** How long the cluster runs the new build before a rollback. Without `--max-cluster-version`, it would adopt the new version in this time. */
 const TRIAL_MS = 15_000;
 
-const NODES = 3;
-const EDGES = 2;
-const NODE_WITH_WORKERS = 1;
-const NEWCOMER = NODES + EDGES + 1;
+/** An id that no member or edge has. */
+const NEWCOMER = 9;
 /** The number of messages that each client has to handle between two steps. */
-const BETWEEN = 30;
-
-/** Sets the build of a node's next start. One member has workers if the cluster has edges. */
-function give(testbed: BuildTestbed, order: Order, id: number, program: string, ...flags: string[]): void {
-  const workers = hasEdges(order) && id === NODE_WITH_WORKERS ? WORKER_FLAGS : [];
-  testbed.give(id, program, [...workers, ...flags]);
-}
+const BETWEEN = 12;
 
 class Round extends Campaign {
   readonly crowd: Crowd;
-  readonly features: Feature[] = [];
+  readonly load: FeatureLoad;
   readonly #options: RoundOptions;
-  readonly #testbed: BuildTestbed;
   readonly #cluster: Cluster;
+  /** The random generator for the order. Nothing else uses it, so the same seed makes the same choices. */
+  readonly #random: () => number;
 
-  constructor(options: RoundOptions, testbed: BuildTestbed, cluster: Cluster) {
-    super(options.log);
+  constructor(options: RoundOptions, site: Site) {
+    super((line) => console.log(`${Math.round(process.uptime())} s: ${line}`));
     this.#options = options;
-    this.#testbed = testbed;
-    this.#cluster = cluster;
-    this.crowd = new Crowd(cluster, this);
+    this.#cluster = site.cluster;
+    this.#random = seededRandom(options.seed);
+    this.crowd = new Crowd(site.cluster, this);
+    this.load = new FeatureLoad(site, this, seededRandom(options.seed + 1));
   }
 
   async upgrade(): Promise<void> {
-    const { order, random, from, to } = this.#options;
-    const { features } = this;
+    const { variant, features, from, to } = this.#options;
+    const { nodes, edges } = this.#cluster;
     const oldVersion = await clusterVersionOf(from);
     const raisesVersion = oldVersion !== (await clusterVersionOf(to));
-    for (const begin of OPEN_JOBS) features.push(await begin(this.#cluster));
-    await this.crowd.begin();
-    await this.crowd.waitForProgress(BETWEEN);
-    for (const begin of FEATURES) features.push(await begin(this.#cluster));
-    if (order === "rollback")
+    await this.load.prepare(features);
+    await this.crowd.begin(await this.load.stageFor("upgrade"));
+    this.load.start();
+    await Promise.all([this.load.expectWork(), this.crowd.waitForProgress(BETWEEN)]);
+    this.log("every feature works on the older build");
+    if (variant.rollsBack)
       await this.#upgradeAndRollBack(raisesVersion ? ["--max-cluster-version", oldVersion] : []);
-    if (order !== "edges-last") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
-    const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
-    const left = new Set(this.#cluster.nodes);
+    if (variant.edges === "first") for (const edge of edges) await this.#replace(edge, false);
+    const killedAt = variant.kills ? Math.floor(this.#random() * nodes.length) : -1;
+    const left = new Set(nodes);
     for (let step = 0; left.size > 0; step++) {
       const node = await this.#next(left);
       left.delete(node);
       await this.#replace(node, step === killedAt);
       if (left.size > 0) {
-        for (const feature of features) await feature.midway?.(node);
-        await this.crowd.waitForProgress(BETWEEN);
-        await patchAtAll(this.#cluster);
+        await this.#useFeatures();
         if (this.#isAdopted()) throw new Error("the upgrade did not wait for the older members");
         for (const { id, running } of left)
           if (!running) throw new Error(`node ${id} of the older build has ended`);
       }
-      const isFirstOfMany = step === 0 && order === "leader-last";
-      if (isFirstOfMany && (await this.#goBack(node)) !== WORKS) {
+      if (step === 0 && variant.leader === "last" && (await this.#goBack(node)) !== WORKS)
         this.report(
           "wrong_answer",
           `node ${node.id} cannot go back, though others have not been replaced yet`,
         );
-      }
     }
-    if (order === "edges-last") {
-      for (const feature of features) await feature.midway?.(await this.#cluster.leader());
+    if (variant.edges === "last") {
+      await this.load.expectWork();
       await this.#replaceLastEdges(raisesVersion);
     }
     const behaviour = raisesVersion ? await adoptedBehaviour(this.#cluster.nodes) : oldVersion;
     if (behaviour === null)
       this.report("wrong_answer", "the group adopted no behaviour, though all its members know one");
-    else this.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
-    for (const feature of features) await feature.use?.();
-    await patchAtAll(this.#cluster);
+    else this.log(`all nodes are replaced, and the group works by behaviour ${behaviour}`);
+    await this.#useFeatures();
+    if (variant.restartsAfterwards) await this.#restartUpgraded(raisesVersion);
+    await Promise.all([this.crowd.stopLoad(), this.load.finish()]);
+    await this.crowd.check();
+  }
+
+  /** Restarts each member once more, and tries the older build on an upgraded directory and as a new member. */
+  async #restartUpgraded(raisesVersion: boolean): Promise<void> {
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // At a newer cluster version, the older build may refuse to start, but it must do no damage.
     const outcomes = [await this.#goBack(await this.#cluster.follower()), await this.#admitOlder()];
     if (!raisesVersion && outcomes.some((outcome) => outcome !== WORKS))
       this.report("wrong_answer", "the older build does not start, though the cluster version is the same");
-    await this.crowd.stopLoad();
-    await this.crowd.check();
-    for (const feature of features) this.log(`  ${await feature.check()}`);
+    await this.load.expectWork();
+  }
+
+  /** Checks that every feature works on the present mix of builds. */
+  async #useFeatures(): Promise<void> {
+    await Promise.all([this.load.expectWork(), patchAtAll(this.#cluster)]);
+    this.log("every feature works");
   }
 
   /** Runs the new build on all members and edges at the old cluster version, and then the old build again. */
@@ -184,22 +176,19 @@ class Round extends Campaign {
     const { from, to } = this.#options;
     const { nodes, edges } = this.#cluster;
     for (const node of [...nodes, ...edges]) {
-      this.#give(node.id, to, ...flags);
+      node.useBuild(to, flags);
       await this.#restart(node, false);
     }
-    await patchAtAll(this.#cluster);
+    await this.#useFeatures();
     if (flags.length > 0 && (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500)))
       throw new Error("the cluster ignored --max-cluster-version");
     for (const node of [...edges, ...nodes]) {
-      this.#give(node.id, from);
+      node.useBuild(from);
       // After a kill, the old build has to replay the log that the new one wrote.
       await this.#restart(node, node === nodes[0]);
     }
-    this.log("  all nodes ran the new build, and are back on the old one");
-  }
-
-  #give(id: number, program: string, ...flags: string[]): void {
-    give(this.#testbed, this.#options.order, id, program, ...flags);
+    await this.load.expectWork();
+    this.log("all nodes ran the new build, and are back on the old one");
   }
 
   #isAdopted(): boolean {
@@ -224,17 +213,17 @@ class Round extends Campaign {
   }
 
   #replace(node: ClusterNode, isKilled: boolean): Promise<void> {
-    this.#give(node.id, this.#options.to);
+    node.useBuild(this.#options.to);
     return this.#restart(node, isKilled);
   }
 
-  /** Picks the next node to upgrade. The leader comes either first or as late as possible. If nodes are killed, the choice is random. */
+  /** Picks the next member to upgrade: the leader if it is to go first, and otherwise a random one. */
   async #next(left: ReadonlySet<ClusterNode>): Promise<ClusterNode> {
-    const { order, random } = this.#options;
+    const when = this.#options.variant.leader;
     const leader = await this.#cluster.leader();
-    if (order === "leader-first" && left.has(leader)) return leader;
-    const others = [...left].filter((node) => order !== "leader-last" || node !== leader);
-    return others[Math.floor(random() * others.length)] ?? leader;
+    if (when === "first" && left.has(leader)) return leader;
+    const others = [...left].filter((node) => when !== "last" || node !== leader);
+    return others[Math.floor(this.#random() * others.length)] ?? leader;
   }
 
   async #restart(node: ClusterNode, isKilled: boolean): Promise<void> {
@@ -242,7 +231,7 @@ class Round extends Campaign {
     await this.#begin(node);
     const how = isKilled ? "killed" : "stopped";
     this.log(
-      `  ${node.isEdge ? "edge" : "node"} ${node.id} ${how} and ready again in ${Math.round(node.readyMs)} ms`,
+      `${node.isEdge ? "edge" : "node"} ${node.id} ${how} and ready again in ${Math.round(node.readyMs)} ms`,
     );
     await this.crowd.checkRetained(node);
     await this.crowd.waitForProgress(BETWEEN);
@@ -270,27 +259,26 @@ class Round extends Campaign {
 
   /** Runs the older build on a node's directory for a while, and returns a description of whether it works. */
   async #goBack(node: ClusterNode): Promise<string> {
-    const { from, to, log } = this.#options;
+    const { from, to } = this.#options;
     await this.#end(node, false);
-    this.#give(node.id, from);
+    node.useBuild(from);
     const outcome = await outcomeOf(node);
-    log(`  the older build on the directory of node ${node.id} ${outcome}`);
+    this.log(`the older build on the directory of node ${node.id} ${outcome}`);
     if (node.running) await this.crowd.waitForProgress(BETWEEN);
     await node.kill();
-    this.#give(node.id, to);
+    node.useBuild(to);
     await this.#begin(node);
     return outcome;
   }
 
   /** Lets a node of the older build try to join the upgraded cluster, and removes it again. Returns whether it works, as `#goBack` does. */
   async #admitOlder(): Promise<string> {
-    const { from, log } = this.#options;
     const { http } = await this.#cluster.leader();
-    this.#give(NEWCOMER, from);
-    const place = await this.#testbed.place(NEWCOMER);
+    // The site gives every new node the older build.
+    const place = await this.#cluster.testbed.place(NEWCOMER);
     const newcomer = new ClusterNode(NEWCOMER, place, ["--join", `http://${http.host}:${http.port}`]);
     const outcome = await outcomeOf(newcomer);
-    log(`  the older build as a newcomer ${outcome}`);
+    this.log(`the older build as a newcomer ${outcome}`);
     await newcomer.kill();
     const path = `/cluster/members/${NEWCOMER}`;
     const isGone = (status: number): boolean => status < 300 || status === 404;
@@ -301,22 +289,19 @@ class Round extends Campaign {
 }
 
 /** Runs one upgrade. A round that cannot be completed is a violation too. */
-export async function runRound(options: RoundOptions): Promise<RoundReport> {
-  const testbed = new BuildTestbed(options.directory, options.from);
-  give(testbed, options.order, NODE_WITH_WORKERS, options.from);
-  const cluster = await Cluster.start({ size: NODES, testbed, edges: hasEdges(options.order) ? EDGES : 0 });
-  const campaign = new Round(options, testbed, cluster);
-  const { crowd, features } = campaign;
-  await campaign.step(() => campaign.upgrade());
-  for (const feature of features) await feature.close?.();
-  await crowd.close();
-  await cluster.close();
-  const { book, doors, pauseMs } = crowd;
-  return {
-    violations: campaign.violations,
-    acknowledged: book.acknowledgedCount,
-    ended: doors.ended,
-    refused: doors.refused,
-    pauseMs,
-  };
+export async function runRound(options: RoundOptions): Promise<Campaign> {
+  // With two edges, the upgrade has to keep waiting after the first of them is replaced.
+  const edges = options.variant.edges === "last" ? 2 : 1;
+  const site = await startSite(options.directory, { program: options.from, edges, isDirect: true });
+  const round = new Round(options, site);
+  await round.step(() => round.upgrade());
+  const { book, doors, pauseMs } = round.crowd;
+  round.log(
+    `the crowd had ${book.acknowledgedCount} acknowledgements, ${doors.ended} moved connections, ${doors.refused} second attempts and a longest pause of ${Math.round(pauseMs)} ms`,
+  );
+  await round.crowd.close();
+  await round.load.cleanUp();
+  await site.cluster.close();
+  await site.testbed.close();
+  return round;
 }

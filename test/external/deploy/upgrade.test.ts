@@ -1,4 +1,4 @@
-/** Tests the upgrade campaign: it upgrades the last release to this build once, and its checkers must find planted faults. */
+/** Tests the upgrade campaign: it upgrades the last release to this build, and its checkers must find planted faults. */
 
 import { describe, expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.ts";
@@ -8,29 +8,23 @@ import { Doors } from "../../../load/campaigns/upgrade/doors.ts";
 
 const COMMAND_MS_MAX = 1_200_000;
 
+/** Runs a variant of the campaign, and resolves with its output. Rejects after a violation. */
+function upgrade(variant: string): Promise<string> {
+  return run("node", ["load/campaigns/upgrade/main.ts", "--only", variant], {}, COMMAND_MS_MAX);
+}
+
 describe("the upgrade campaign", () => {
-  it("upgrades the last release to this build under load, without a violation", async () => {
-    await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
-    const said = await run(
-      "node",
-      ["load/campaigns/upgrade/main.ts", "--only", "leader-first", "--seed", "1"],
-      {},
-      COMMAND_MS_MAX,
-    );
-    expect(said.match(/^ {2}node \d stopped and ready again/gm)).toHaveLength(6);
+  it("upgrades the last release under load, with the leader first, the edges last and one member killed", async () => {
+    const said = await upgrade("leader-first");
+    expect(said.match(/(node|edge) \d killed and ready again/g)).toHaveLength(2);
+    expect(said).toContain("all features are checked");
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
-  it("rolls back and upgrades again with edges, and keeps recording publishers", async () => {
-    await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
-    const said = await run(
-      "node",
-      ["load/campaigns/upgrade/main.ts", "--only", "rollback", "--seed", "1"],
-      {},
-      COMMAND_MS_MAX,
-    );
+  it("rolls back under load, and then upgrades with the edge first and the leader last", async () => {
+    const said = await upgrade("rollback");
     expect(said).toContain("all nodes ran the new build, and are back on the old one");
-    expect(said).toMatch(/before the upgrade and \d+ later ones have the right publisher/);
+    expect(said).toContain("all features are checked");
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 

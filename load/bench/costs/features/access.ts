@@ -107,6 +107,7 @@ async function addGrants(c: Context): Promise<Account> {
 const features: readonly Feature[] = [
   {
     name: "first-login",
+    of: "access",
     work: "the first login with a chosen password",
     size: USERS,
     mqtt: firstLogin(connectAs),
@@ -116,6 +117,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "login",
+    of: "access",
     work: "log in with a generated password",
     size: USERS,
     mqtt: (c) => () => connectAs(c, anyUser(c)),
@@ -127,6 +129,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "token",
+    of: "access",
     work: "log in with a new token",
     size: [200, "revocations"],
     prepare: addIssuer,
@@ -138,6 +141,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "ticket",
+    of: "access",
     work: "create a ticket",
     size: USERS,
     http: (c) => async () =>
@@ -147,6 +151,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "permitted",
+    of: "access",
     work: "publish with a permission check",
     size: GRANTS,
     async mqtt(c) {
@@ -169,6 +174,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "grant",
+    of: "access",
     work: "add and revoke a grant",
     size: GRANTS,
     async http(c) {
@@ -190,6 +196,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "deny",
+    of: "access",
     work: "add and remove a deny rule for all users",
     size: USERS,
     js: (c) => async () => {
@@ -200,6 +207,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "why",
+    of: "access",
     work: "explain a permission",
     size: USERS,
     http: (c) =>
@@ -212,6 +220,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "user",
+    of: "access",
     work: "add and remove a user",
     size: USERS,
     http: (c) => async () => {
@@ -233,12 +242,14 @@ const features: readonly Feature[] = [
   },
   {
     name: "user-list",
+    of: "access",
     work: "list the first 100 users",
     size: USERS,
     http: (c) => c.get<Wire.UserPage>(`/access/users?limit=${PAGE}`, ({ users }) => users.length === PAGE),
   },
   {
     name: "access-export",
+    of: "access",
     work: "export all users and rules",
     size: USERS,
     grows: true,
@@ -248,6 +259,7 @@ const features: readonly Feature[] = [
   },
   {
     name: "access-apply",
+    of: "access",
     work: "apply an unchanged export",
     size: USERS,
     grows: true,

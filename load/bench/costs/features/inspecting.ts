@@ -33,6 +33,7 @@ const overview = (c: Context) => c.get<Wire.Overview>("/overview", ({ nodes }) =
 export const inspecting: readonly Feature[] = [
   {
     name: "topic",
+    of: "messages",
     work: "show one topic",
     size: TOPICS,
     http: (c) =>
@@ -42,12 +43,14 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "topics",
+    of: "messages",
     work: "list the first 100 topics",
     size: TOPICS,
     http: (c) => c.get<Wire.TopicPage>(`/topics?limit=${PAGE}`, ({ topics }) => topics.length === PAGE),
   },
   {
     name: "topics-prefix",
+    of: "messages",
     work: "list one device's topics",
     size: TOPICS,
     http: (c) => async () =>
@@ -59,6 +62,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "topics-largest",
+    of: "messages",
     work: "list the 100 largest topics",
     size: TOPICS,
     http: (c) =>
@@ -68,6 +72,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "topics-count",
+    of: "messages",
     work: "count what deleting one device's topics removes",
     size: TOPICS,
     http: (c) => async () =>
@@ -76,12 +81,14 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "tree",
+    of: "messages",
     work: "list 100 rows of the tree",
     size: TOPICS,
     http: (c) => c.get<Wire.TreePage>(`/tree?open=tele&limit=${PAGE}`, ({ rows }) => rows.length === PAGE),
   },
   {
     name: "tree-search",
+    of: "messages",
     work: "search the tree for `tele/+/alarm`",
     size: TOPICS,
     http: (c) =>
@@ -92,6 +99,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "trace",
+    of: "monitoring",
     work: "trace a command to an offline device",
     size: SESSIONS,
     http: (c) => tracing(c, (topic) => c.ask("GET", `/trace?topic=${topic}`)),
@@ -100,6 +108,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "session",
+    of: "sessions",
     work: "show one session",
     size: SESSIONS,
     http: (c) => async () =>
@@ -108,6 +117,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "session-list",
+    of: "sessions",
     work: "list the first 100 sessions",
     size: SESSIONS,
     http: (c) =>
@@ -115,6 +125,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "session-lag",
+    of: "sessions",
     work: "list the 100 sessions that lag most",
     size: SESSIONS,
     http: (c) =>
@@ -122,6 +133,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "client",
+    of: "monitoring",
     work: "explain one client's state",
     size: SESSIONS,
     http: (c) => async () =>
@@ -130,6 +142,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "client-list",
+    of: "monitoring",
     work: "list 100 clients of the cluster",
     size: SESSIONS,
     http: (c) =>
@@ -138,6 +151,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "connections",
+    of: "monitoring",
     work: "list 100 connections of the node",
     size: CONNECTED,
     http: (c) =>
@@ -147,6 +161,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "share-list",
+    of: "shared-subscriptions",
     work: "list the shared subscriptions",
     size: GROUPS,
     grows: true,
@@ -155,15 +170,17 @@ export const inspecting: readonly Feature[] = [
     js: (c) => async () => (await collect(c.js.shares.list())).length >= c.size,
     cli: (c) => c.command("share ls", new RegExp(`group-${c.size - 1}`)),
   },
-  { name: "metrics", work: "get the metrics", size: SESSIONS, http: metrics },
+  { name: "metrics", of: "monitoring", work: "get the metrics", size: SESSIONS, http: metrics },
   {
     name: "metrics-connected",
+    of: "monitoring",
     work: "the same with connected clients",
     size: CONNECTED,
     http: (c) => connectClients(c).then(() => metrics(c)),
   },
   {
     name: "overview",
+    of: "monitoring",
     work: "get the overview",
     size: SESSIONS,
     http: overview,
@@ -171,6 +188,7 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "cluster",
+    of: "monitoring",
     work: "show the cluster's members",
     size: TOPICS,
     http: (c) => c.get<Wire.Cluster>("/cluster", ({ members }) => members.length === 1),
@@ -178,12 +196,14 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "doctor",
+    of: "monitoring",
     work: "check the node's health",
     size: SESSIONS,
     cli: (c) => c.command("doctor", /\S/),
   },
   {
     name: "pins",
+    of: "monitoring",
     work: "store and read the dashboard's pins",
     size: TOPICS,
     http: (c) => async () => {
@@ -194,18 +214,21 @@ export const inspecting: readonly Feature[] = [
   },
   {
     name: "ready",
+    of: "monitoring",
     work: "a readiness probe",
     size: TOPICS,
     http: (c) => c.get<Wire.Readiness>("/readyz", ({ status }) => status === "ready"),
   },
   {
     name: "dashboard",
+    of: "monitoring",
     work: "get the dashboard's page",
     size: TOPICS,
     http: (c) => c.get("/", (page: string) => page.includes("<html")),
   },
   {
     name: "idle",
+    of: "monitoring",
     work: "do nothing for 100 ms",
     size: TOPICS,
     serve: (c) => () => delay(100).then(() => c.host.pids.length === 1),

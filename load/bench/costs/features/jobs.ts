@@ -161,12 +161,14 @@ function postponing(option: "delay" | "cron", value: string): Pick<Feature, "pre
 export const jobs: readonly Feature[] = [
   {
     name: "job",
+    of: "consumers",
     work: "pull and acknowledge one job",
     size: TOPICS,
     ...working(() => ({ jobs: 20, batch: 1 })),
   },
   {
     name: "job-batch",
+    of: "consumers",
     work: "pull and acknowledge a batch",
     size: [50, "jobs"],
     grows: true,
@@ -179,6 +181,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "job-backlog",
+    of: "consumers",
     work: "publish, pull and acknowledge one job",
     size: [1_000, "waiting jobs"],
     prepare: (c) => addConsumer(c).then(() => c.publish(c.size)),
@@ -186,6 +189,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "job-consumers",
+    of: "consumers",
     work: "the same beside idle consumers",
     size: CONSUMERS,
     prepare: (c) => addConsumers(c).then(() => addConsumer(c)),
@@ -193,6 +197,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "dead-letters",
+    of: "consumers",
     work: "redrive dead letters, which die again",
     size: [20, "dead letters"],
     grows: true,
@@ -208,6 +213,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "consumer",
+    of: "consumers",
     work: "create and delete a consumer",
     size: CONSUMERS,
     prepare: addConsumers,
@@ -224,6 +230,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "consumer-list",
+    of: "consumers",
     work: "list the consumers",
     size: CONSUMERS,
     grows: true,
@@ -235,12 +242,14 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "webhook",
+    of: "webhooks",
     work: "publish, and push to a webhook",
     size: TOPICS,
     http: (c) => addWebhook(c).then((inbox) => async () => inbox.gets(...(await c.publish()))),
   },
   {
     name: "bridge",
+    of: "bridges",
     work: "publish, and bridge back to the same node",
     size: TOPICS,
     async mqtt(c) {
@@ -253,6 +262,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "delayed",
+    of: "delays",
     work: "store and cancel a delayed message",
     size: WAITING,
     ...postponing("delay", "1h"),
@@ -265,12 +275,14 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "schedule",
+    of: "schedules",
     work: "store and cancel a cron schedule",
     size: WAITING,
     ...postponing("cron", "0 3 * * *"),
   },
   {
     name: "delayed-due",
+    of: "delays",
     work: "store a message, and deliver it when it is due",
     size: WAITING,
     prepare: addWaiting,
@@ -285,6 +297,7 @@ export const jobs: readonly Feature[] = [
   },
   {
     name: "delayed-list",
+    of: "delays",
     work: "list the next 100 delayed messages",
     size: WAITING,
     prepare: addWaiting,

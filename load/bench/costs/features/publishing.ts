@@ -132,6 +132,7 @@ const hundredKb = pictures(() => 100_000);
 export const publishing: readonly Feature[] = [
   {
     name: "publish",
+    of: "messages",
     work: "publish 60 bytes",
     size: TOPICS,
     ...oneAtATime(readings),
@@ -140,29 +141,44 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "publish-schema",
+    of: "schemas",
     work: "the same under a schema",
     size: [10, "schemas"],
     prepare: addSchemas,
     ...oneAtATime(readings),
   },
-  { name: "publish-qos2", work: "publish 60 bytes at QoS 2", size: TOPICS, mqtt: overMqtt(readings, 2) },
+  {
+    name: "publish-qos2",
+    of: "messages",
+    work: "publish 60 bytes at QoS 2",
+    size: TOPICS,
+    mqtt: overMqtt(readings, 2),
+  },
   {
     name: "publish-websocket",
+    of: "messages",
     work: "the same over WebSocket",
     size: TOPICS,
     mqtt: overMqtt(readings, 1, { protocol: "ws", path: "/mqtt" }),
   },
   {
     name: "publish-100kb",
+    of: "messages",
     work: "publish 100 KB",
     size: TOPICS,
     ...oneAtATime(hundredKb),
     cli: (c, next = hundredKb(c)) => storing(c, () => c.cli(`pub ${c.topic}`, next())),
     targets: { mqtt: 1.5, http: 1.5 },
   },
-  { name: "publish-100kb-empty", work: "the same on an empty node", ...oneAtATime(hundredKb) },
+  {
+    name: "publish-100kb-empty",
+    of: "messages",
+    work: "the same on an empty node",
+    ...oneAtATime(hundredKb),
+  },
   {
     name: "payload",
+    of: "messages",
     work: "publish a large message",
     size: [100, "KB"],
     grows: true,
@@ -170,6 +186,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "batch",
+    of: "messages",
     work: "publish a batch",
     size: [100, "messages"],
     grows: true,
@@ -184,6 +201,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "records",
+    of: "messages",
     work: "publish records with properties",
     size: [100, "messages"],
     grows: true,
@@ -195,6 +213,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "retain",
+    of: "retained",
     work: "replace a retained value",
     size: TOPICS,
     async mqtt(c) {
@@ -215,6 +234,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "new-topic",
+    of: "messages",
     work: "create a topic by publishing, and delete it",
     size: TOPICS,
     http: (c) => async () => {
@@ -232,6 +252,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "conditional",
+    of: "transactions",
     work: "write if the version matches",
     size: TOPICS,
     async mqtt(c) {
@@ -264,6 +285,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "patch",
+    of: "transactions",
     work: "patch one field of a retained value",
     size: TOPICS,
     prepare: (c) => c.ask(...writing(c.topic, c.reading())),
@@ -272,6 +294,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "patch-large",
+    of: "transactions",
     work: "the same in a large object",
     size: [100, "fields"],
     grows: true,
@@ -286,6 +309,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "transaction",
+    of: "transactions",
     work: "check a condition and write several topics",
     size: [10, "topics"],
     grows: true,
@@ -295,6 +319,7 @@ export const publishing: readonly Feature[] = [
   },
   {
     name: "request",
+    of: "requests",
     work: "a request and its reply from an MQTT device",
     size: TOPICS,
     async mqtt(c) {

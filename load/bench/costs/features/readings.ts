@@ -56,6 +56,7 @@ const addRetentionRules = (c: Context) =>
 export const readings: readonly Feature[] = [
   {
     name: "history",
+    of: "messages",
     work: "read a topic's last 100 messages",
     size: HISTORY,
     http: (c) => c.get("/topics/meter/messages?last=100", hasMessages(100)),
@@ -64,6 +65,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "history-page",
+    of: "messages",
     work: "read a topic's first messages",
     size: [100, "messages"],
     grows: true,
@@ -71,6 +73,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "history-alarms",
+    of: "messages",
     work: "read the last 100 messages of `tele/+/alarm`",
     size: DEVICES,
     http: (c) => c.get(`/messages?${ALARMS_QUERY}&last=100`, hasMessages(100)),
@@ -78,6 +81,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "export",
+    of: "messages",
     work: "export a topic",
     size: [1_000, "messages"],
     grows: true,
@@ -86,6 +90,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "series",
+    of: "series",
     work: "aggregate all readings of a topic by the day",
     size: HISTORY,
     grows: true,
@@ -97,6 +102,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "series-last",
+    of: "series",
     work: "aggregate a topic's last 1,000 readings",
     size: HISTORY,
     http: (c) =>
@@ -107,6 +113,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "series-alarms",
+    of: "series",
     work: "aggregate the 100 topics of `tele/+/alarm`",
     size: DEVICES,
     http: (c) =>
@@ -119,6 +126,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "import",
+    of: "series",
     work: "import old readings",
     size: IMPORTED,
     grows: true,
@@ -140,6 +148,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "imported",
+    of: "series",
     work: "read imported readings",
     size: IMPORTED,
     grows: true,
@@ -152,6 +161,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "alarm",
+    of: "alarms",
     work: "raise and clear an alarm, and deliver both",
     size: RULES,
     prepare: addAlarmRules,
@@ -168,6 +178,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "alarm-rule",
+    of: "alarms",
     work: "set and delete a rule for `tele/+/alarm`",
     size: DEVICES,
     http: (c) => async () => {
@@ -183,6 +194,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "alarm-list",
+    of: "alarms",
     work: "list the alarm rules",
     size: RULES,
     grows: true,
@@ -193,6 +205,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "retention-rule",
+    of: "retention",
     work: "set and delete a rule for `tele/+/alarm`",
     size: DEVICES,
     http:
@@ -210,6 +223,7 @@ export const readings: readonly Feature[] = [
   },
   {
     name: "retention-list",
+    of: "retention",
     work: "list the retention rules",
     size: RULES,
     grows: true,

@@ -119,6 +119,7 @@ async function delivering(c: Context, topic: () => string, receive: (payload: st
 export const sessions: readonly Feature[] = [
   {
     name: "connect",
+    of: "sessions",
     work: "connect, publish and disconnect",
     size: SESSIONS,
     mosquitto: true,
@@ -126,6 +127,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "connect-persistent",
+    of: "sessions",
     work: "the same with a persistent session",
     size: SESSIONS,
     mosquitto: true,
@@ -133,6 +135,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "will",
+    of: "sessions",
     work: "connect, break off, and deliver the will",
     size: SESSIONS,
     mosquitto: true,
@@ -148,6 +151,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "subscribe",
+    of: "sessions",
     work: "a SUBSCRIBE of a persistent session",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -156,6 +160,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "subscribe-clean",
+    of: "sessions",
     work: "the same with a clean session",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -163,6 +168,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "unsubscribe",
+    of: "sessions",
     work: "an UNSUBSCRIBE of a persistent session",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -183,6 +189,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "resubscribe",
+    of: "sessions",
     work: "repeat one of a session's subscriptions",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -194,6 +201,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "deliver",
+    of: "sessions",
     work: "publish to one persistent subscriber",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -209,6 +217,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "resume-alarms",
+    of: "sessions",
     work: "a session on `tele/+/alarm` returns to 100 alarms",
     size: DEVICES,
     mosquitto: true,
@@ -217,6 +226,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "resume-backlog",
+    of: "sessions",
     work: "a session returns to its backlog",
     size: [100, "messages"],
     grows: true,
@@ -225,6 +235,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "resume-subscriptions",
+    of: "sessions",
     work: "a session returns, with its subscriptions, to one message",
     size: SUBSCRIPTIONS,
     mosquitto: true,
@@ -232,6 +243,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "share",
+    of: "shared-subscriptions",
     work: "publish to a shared subscription",
     size: [10, "workers"],
     mosquitto: true,
@@ -250,6 +262,7 @@ export const sessions: readonly Feature[] = [
   },
   {
     name: "share-backlog",
+    of: "shared-subscriptions",
     work: "a group's worker returns to its backlog",
     size: [100, "messages"],
     grows: true,

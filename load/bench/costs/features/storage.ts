@@ -41,6 +41,7 @@ async function erase(c: Context): Promise<boolean> {
 export const storage: readonly Feature[] = [
   {
     name: "restart",
+    of: "messages",
     work: "start after a clean stop",
     size: TOPICS,
     grows: true,
@@ -49,19 +50,28 @@ export const storage: readonly Feature[] = [
   },
   {
     name: "restart-empty",
+    of: "messages",
     work: "the same with one retained topic",
     prepare: (c) => c.ask("POST", `${c.path}/messages?retain=true`, c.reading()),
     serve: (c) => ({ before: () => c.host.stop(), run: () => restart(c, c.topic) }),
   },
   {
     name: "version",
+    of: "monitoring",
     work: "print the version",
     isLocal: true,
     cli: (c) => c.command("--version", /\d+\.\d+/),
   },
-  { name: "help", work: "print the help", isLocal: true, cli: (c) => c.command("--help", /serve/) },
+  {
+    name: "help",
+    of: "monitoring",
+    work: "print the help",
+    isLocal: true,
+    cli: (c) => c.command("--help", /serve/),
+  },
   {
     name: "backup",
+    of: "backups",
     work: "take a backup",
     size: BACKUP,
     grows: true,
@@ -74,6 +84,7 @@ export const storage: readonly Feature[] = [
   },
   {
     name: "restore",
+    of: "backups",
     work: "restore a backup",
     size: BACKUP,
     grows: true,
@@ -87,6 +98,7 @@ export const storage: readonly Feature[] = [
   },
   {
     name: "erase",
+    of: "retention",
     work: "erase a deleted topic, which rewrites the state",
     size: TOPICS,
     grows: true,

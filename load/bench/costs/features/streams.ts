@@ -84,9 +84,17 @@ const goOnline = (c: Context, user: string) => c.stream(`presence=${c.name}/${us
 const fillRoom = (c: Context): Promise<void> => c.times((nth) => goOnline(c, `user-${nth}`));
 
 export const streams: readonly Feature[] = [
-  { name: "live", work: "publish to one subscriber", size: TOPICS, mosquitto: true, ...delivering(() => 1) },
+  {
+    name: "live",
+    of: "streams",
+    work: "publish to one subscriber",
+    size: TOPICS,
+    mosquitto: true,
+    ...delivering(() => 1),
+  },
   {
     name: "fan-out",
+    of: "streams",
     work: "publish to many subscribers",
     size: [20, "subscribers"],
     grows: true,
@@ -95,18 +103,21 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "latest",
+    of: "streams",
     work: "publish to one subscriber of latest values",
     size: TOPICS,
     ...delivering(() => 1, "10ms"),
   },
   {
     name: "latest-start",
+    of: "streams",
     work: "open a stream with the latest 100 alarms",
     size: DEVICES,
     ...opening(ALARMS, USED.alarms, "latest=1s&from=earliest", { latest: "1s", from: "earliest" }),
   },
   {
     name: "stream-last",
+    of: "streams",
     work: "open a stream with a topic's last 100 messages",
     size: [USED.readings, "stored readings"],
     ...opening("meter", 100, "last=100", { last: 100 }),
@@ -114,6 +125,7 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "stream-alarms",
+    of: "streams",
     work: "open a stream with the 100 retained alarms",
     size: DEVICES,
     ...opening(ALARMS, USED.alarms, "retained=true", { retained: true }),
@@ -121,6 +133,7 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "stream-resume",
+    of: "streams",
     work: "resume a stream of alarms that has missed none",
     size: DEVICES,
     async http(c) {
@@ -138,6 +151,7 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "retained",
+    of: "retained",
     work: "get one retained value",
     size: TOPICS,
     ...gettingRetained((c) => [`tele/${c.device()}/state`, 1]),
@@ -147,12 +161,14 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "retained-alarms",
+    of: "retained",
     work: "get the 100 retained values of `tele/+/alarm`",
     size: DEVICES,
     ...gettingRetained(() => [ALARMS, USED.alarms]),
   },
   {
     name: "retained-many",
+    of: "retained",
     work: "get the retained values below a prefix",
     size: [100, "values"],
     grows: true,
@@ -167,6 +183,7 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "presence",
+    of: "presence",
     work: "come online and leave, with one observer",
     size: ONLINE,
     async http(c) {
@@ -181,6 +198,7 @@ export const streams: readonly Feature[] = [
   },
   {
     name: "presence-list",
+    of: "presence",
     work: "list who is online",
     size: ONLINE,
     grows: true,

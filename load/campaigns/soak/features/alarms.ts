@@ -1,8 +1,8 @@
 /**
- * Tests alarms with a sensor that falls silent, a freezer that gets warm, and a rule that is added and removed. Each
- * device waits for its alarm before it continues, so the expected alarm messages are known despite faults. Each
- * expected message must arrive once and not early. No other alarm message may arrive, and raised alarms must be
- * retained.
+ * Tests alarms with a sensor that falls silent, a freezer that gets warm, one that stays warm throughout, and a rule
+ * that is added and removed. Each device waits for its alarm before it continues, so the expected alarm messages are
+ * known despite faults. Each must arrive once and not early. No other alarm message may arrive, and raised alarms must
+ * be retained.
  */
 
 import type { HistoryRecord } from "../../../lib/http-client.ts";
@@ -18,6 +18,7 @@ const WAIT_MS = 2_000;
 const RULES = {
   quiet: { filter: "alarms/quiet/+", silent: `${WAIT_MS}ms` },
   warm: { filter: "alarms/warm/+", when: "t > -15", for: `${WAIT_MS}ms`, until: "t < -17" },
+  lasting: { filter: "alarms/lasting/+", when: "t > -15" },
   // This rule must never raise an alarm, even when the members boot with clocks that are a year ahead.
   patient: { filter: "alarms/#", silent: "30d" },
 } as const;
@@ -49,8 +50,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     else raised.delete(topic);
   });
   const work: Record<string, number> = {};
-  const alarmOf = (rule: string) => {
-    const count = counterIn(work, `changes of ${rule}`);
+  const alarmOf = (rule: string, count = counterIn(work, `changes of ${rule}`)) => {
     return async (cause: () => Promise<unknown>, ...left: Expected[]): Promise<void> => {
       due.set(`$alarms/${rule}/alarms/${rule}/1`, { sinceMs: performance.now(), left });
       await cause();
@@ -63,6 +63,8 @@ export async function begin(stage: Stage): Promise<Feature> {
     stage.publish(`alarms/${rule}/1`, JSON.stringify({ t, number: readings++ }));
 
   const [quiet, warm, passing] = [alarmOf("quiet"), alarmOf("warm"), alarmOf("passing")];
+  const lasting = alarmOf("lasting", () => undefined);
+  await lasting(() => read("lasting", -10), ["raised -10", 0]);
   stage.repeat(300, (number) => {
     const cleared: Expected[] = number === 0 ? [] : [["cleared null", 0]];
     return quiet(() => read("quiet", 0), ...cleared, ["raised null", WAIT_MS]);
@@ -82,6 +84,9 @@ export async function begin(stage: Stage): Promise<Feature> {
     work: () => work,
     close: () => outlastOutages(stage),
     async check() {
+      // If a restart or an upgrade had lost the alarm's state, the first reading would raise it again.
+      await read("lasting", -9);
+      await lasting(() => read("lasting", -20), ["cleared -20", 0]);
       await compareMembers();
       for (const node of SLOTS.map((slot) => stage.nodeAt(slot))) {
         const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(

@@ -1,5 +1,5 @@
 /**
- * Tests retention rules, while the rest of the soak test's traffic exceeds the node's retention limit. There are three
+ * Tests retention rules on a store that is at its limit from the start, and has to stay there. There are three
  * kinds of topic. Audit topics repeatedly reach their size limit, and must lose nothing. Position topics must keep
  * their last few messages. Telemetry topics must stay within their size limit.
  */
@@ -9,9 +9,10 @@ import { join } from "node:path";
 import type { ClusterNode } from "../../../lib/cluster-node.ts";
 import { bytesUnder } from "../../../lib/disk-use.ts";
 import type { HistoryRecord } from "../../../lib/http-client.ts";
-import { noise } from "../../../lib/noise.ts";
-import { until } from "../../harness/campaign.ts";
-import { RETENTION_MIB } from "../site.ts";
+import { letters, noise } from "../../../lib/noise.ts";
+import { inParallel } from "../../../lib/support.ts";
+import { until, untilEqual } from "../../harness/campaign.ts";
+import { LASTING_NODE, RETENTION_MIB, SEGMENT_MIB } from "../site.ts";
 import { type Feature, jsonOf, type Request, type Stage } from "../stage.ts";
 
 const LAST = 10;
@@ -32,6 +33,8 @@ const MIB = 1024 * 1024;
 const BUDGETS_MIB = 4;
 /** The space that may remain in use after a removal, because a node does not close its active segment to free less than 4 MiB. */
 const LEFT_MIB_MAX = 5;
+/** These messages exceed the node's limit even when they are compressed. */
+const FILL = { batches: 88, messages: 64, bytes: 16 * 1024 } as const;
 const RULES = {
   "retention/audit/#": { age: "forever", bytes: BUDGET_BYTES, whenFull: "refuse" },
   "retention/+/position": { last: LAST },
@@ -69,10 +72,23 @@ async function expectKept(
   return kept.length;
 }
 
+/** Fills the store, and checks throughout the run that retention holds it near its limit. */
+async function keepStoreFull(stage: Stage): Promise<void> {
+  const batch = Array.from({ length: FILL.messages }, () => `"${letters(FILL.bytes)}"`);
+  await inParallel(FILL.batches, 2, () => stage.publishAll("retention/filling", batch));
+  const distance = async (): Promise<string> => {
+    const mib = (await stage.site.cluster.node(LASTING_NODE).metric("jangada_store_bytes")) / MIB;
+    // Compression and removal each free up to one segment.
+    return Math.abs(mib - RETENTION_MIB) <= 2 * SEGMENT_MIB ? "near its limit" : `${Math.round(mib)} MiB`;
+  };
+  stage.repeat(5_000, () => untilEqual("the size of the store", distance, "near its limit"));
+}
+
 export async function begin(stage: Stage): Promise<Feature> {
   for (const [filter, limits] of Object.entries(RULES))
     await stage.manage("PUT", `/retention?filter=${encodeURIComponent(filter)}`, limits);
   await stage.ask(publishOf(FIRST, 0));
+  await keepStoreFull(stage);
   const work = { "audit entries": 0, readings: 0 };
   let [volume, entries] = [0, 0];
   // Resend a refused entry unchanged, because an earlier attempt that timed out may still be stored under the same idempotency key.

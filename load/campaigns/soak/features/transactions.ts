@@ -1,20 +1,26 @@
 /** Tests transactions. Clients at any node compete for a counter, an expiring lock, the fields of one document, and short job leases. */
 
+import { deepStrictEqual } from "node:assert";
+import { connectAsync } from "mqtt";
 import type { Pulled, PulledJob } from "../../../lib/consumer-api.ts";
 import {
   type Ask,
   bodyOf,
   CONFLICT,
   committing,
+  expectConflict,
+  MQTT_CONFLICT,
   patching,
   readValue,
   repeatable,
+  writeOverMqtt,
   writing,
 } from "../../../lib/retained-api.ts";
 import { delay, inParallel } from "../../../lib/support.ts";
 import { until } from "../../harness/campaign.ts";
 import { Bank } from "../bank.ts";
 import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../bank-audit.ts";
+import { SLOTS } from "../site.ts";
 import { allOf, type Feature, isPassing, type Stage } from "../stage.ts";
 import { expectWaited } from "../timetable.ts";
 
@@ -26,7 +32,9 @@ const OVERSLEEP_MS = (HOLD_SECONDS + 1) * 1000;
 
 export async function begin(stage: Stage): Promise<Feature> {
   const ask: Ask = (request) => stage.insist(request);
-  return allOf(await Promise.all([counter, lock, patches, jobs].map((part) => part(stage, ask))));
+  return allOf(
+    await Promise.all([counter, lock, patches, jobs, oldVersions].map((part) => part(stage, ask))),
+  );
 }
 
 /** Clients increment a counter with compare-and-swap. Of two writes based on the same version, exactly one must succeed. */
@@ -123,6 +131,42 @@ async function patches(stage: Stage, ask: Ask): Promise<Feature> {
     work: () => ({ patches: acknowledged }),
     check: () => until(`${acknowledged} patches are stored`, () => stored === acknowledged),
   };
+}
+
+/** A version from before the first fault must allow exactly one conditional write after the last, through each interface. */
+async function oldVersions(stage: Stage, ask: Ask): Promise<Feature> {
+  const store = async (name: string): Promise<{ topic: string; version: string }> => {
+    const topic = `transactions/old/${name}`;
+    return { topic, version: bodyOf(await ask(repeatable(writing(topic, "{}"))), 201).id };
+  };
+  const values = await Promise.all([store("write"), store("patch"), store("commit"), store("mqtt")]);
+  const [write, patch, commit, mqtt] = values;
+  const payload = '{"new":1}';
+  const changes = [
+    writing(write.topic, payload, write),
+    patching(patch.topic, payload, patch),
+    committing({ if: [commit], publish: [{ topic: commit.topic, payload, retain: true }] }),
+  ].map(repeatable);
+  const check = async (): Promise<void> => {
+    const answers = await Promise.all(changes.map(ask));
+    for (const slot of SLOTS.toReversed()) {
+      const node = stage.nodeAt(slot);
+      const askThere: Ask = (request) => stage.insist(request, () => stage.http(node));
+      // A repeated request has the same Idempotency-Key, so it must get the same response.
+      deepStrictEqual(await Promise.all(changes.map(askThere)), answers);
+      const { name: username, password } = stage.login;
+      const client = await connectAsync({ ...node.mqtt, protocolVersion: 5, username, password });
+      const answer = await writeOverMqtt(client, { topic: mqtt.topic, payload }, mqtt);
+      await client.endAsync();
+      deepStrictEqual(answer?.reasonCode, node.isEdge ? 0 : MQTT_CONFLICT);
+      for (const old of values) {
+        const present = await readValue(askThere, old.topic);
+        deepStrictEqual(present.payload, payload);
+        expectConflict(await askThere(writing(old.topic, "late", old)), { version: present.version });
+      }
+    }
+  };
+  return { work: () => ({}), check };
 }
 
 /** Jobs that move amounts between accounts (bank.ts). Now and then a worker sleeps beyond its lease. */

@@ -17,7 +17,7 @@ const REFUSALS = [400, 401, 403, 404, 500, 504] as const;
 const DELAY_MS_MAX = 5_000;
 
 /** Adds a webhook, and resolves with its endpoint, which is not listening yet. */
-async function addWebhook(stage: Stage, path: string, settings: object): Promise<Receiver> {
+export async function addWebhook(stage: Stage, path: string, settings: object): Promise<Receiver> {
   const port = await freePort();
   await stage.manage("PUT", path, { ...settings, to: `http://127.0.0.1:${port}/hook`, as: stage.login.name });
   // Get the secret by rotating it, because a retried PUT would not show the secret again.

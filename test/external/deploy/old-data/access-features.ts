@@ -40,6 +40,7 @@ async function logIn(site: Site, account: Account): Promise<{ cookie: string }> 
 export const ACCESS_FEATURES: readonly StoredFeature[] = [
   {
     name: "a user with a chosen password, a group, a grant and limits",
+    of: "access",
     since: 5,
     async write(site, id) {
       const user = await addWriter(site, id, "correct horse battery");
@@ -55,6 +56,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a blocked user and a removed one",
+    of: "access",
     since: 5,
     async write(site, id) {
       const users = [await addWriter(site, `${id}-blocked`), await addWriter(site, `${id}-removed`)];
@@ -69,6 +71,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a token issuer",
+    of: "access",
     since: 5,
     async write(site, id, version) {
       await addIssuer(site, id, version, { groupsClaim: "groups" });
@@ -81,6 +84,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a login cookie and a logout",
+    of: "access",
     since: 6,
     async write(site, id) {
       const user = await addWriter(site, id);
@@ -94,6 +98,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a user's pins",
+    of: "monitoring",
     since: 8,
     async write(site, id) {
       const user = await addWriter(site, id);
@@ -103,6 +108,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the session of a token that carries grants",
+    of: "access",
     since: 10,
     async write(site, id, version) {
       await addIssuer(site, id, version, { grantsClaim: "grants" });
@@ -117,6 +123,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the schedule of a token",
+    of: "access",
     since: 10,
     async write(site, id, version) {
       // From cluster version 12 on, a token can create a schedule only if its issuer allows that.
@@ -134,6 +141,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the shared subscription of a worker that has lost its grant",
+    of: "access",
     since: 11,
     async write(site, id) {
       const user = await addWriter(site, id);
@@ -153,6 +161,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a deny rule",
+    of: "access",
     since: 11,
     async write(site, id) {
       const user = await addWriter(site, id);
@@ -165,6 +174,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a revoked token",
+    of: "access",
     since: 11,
     async write(site, id, version) {
       await addIssuer(site, id, version, { grantsClaim: "grants" });
@@ -178,6 +188,7 @@ export const ACCESS_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a revoked certificate",
+    of: "access",
     since: 12,
     async write(site, id) {
       const certificate = { issuer: `CN=${id}`, serial: "01" };

@@ -37,9 +37,15 @@ async function writeSender(site: Site, id: string, settings: object) {
 }
 
 export const JOB_FEATURES: readonly StoredFeature[] = [
-  { name: "a delayed message", since: 6, write: (site, id) => writePending(site, id, "delay=7200") },
+  {
+    name: "a delayed message",
+    of: "delays",
+    since: 6,
+    write: (site, id) => writePending(site, id, "delay=7200"),
+  },
   {
     name: "a consumer with a completed job, a dead letter, a leased job and a waiting one",
+    of: "consumers",
     since: 6,
     async write(site, id) {
       await site.json("PUT", `/consumers/${id}`, { filters: [id], ackWaitSeconds: 3_600 });
@@ -62,23 +68,27 @@ export const JOB_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a webhook",
+    of: "webhooks",
     since: 6,
     write: async (site, id) =>
       writeSender(site, id, { to: `http://127.0.0.1:${await freePort()}/hook`, body: "payload" }),
   },
   {
     name: "a bridge",
+    of: "bridges",
     since: 6,
     write: async (site, id) =>
       writeSender(site, id, { to: `mqtt://127.0.0.1:${await freePort()}`, prefix: "site/", clientId: id }),
   },
   {
     name: "a cron schedule",
+    of: "schedules",
     since: 7,
     write: (site, id) => writePending(site, id, "cron=0+3+29+2+*&zone=Europe/Berlin"),
   },
   {
     name: "an interval schedule",
+    of: "schedules",
     since: 7,
     async write(site, id) {
       await site.publish(id, "tick", "key=k&every=2s");
@@ -90,6 +100,7 @@ export const JOB_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a consumer that drops jobs when it is full",
+    of: "consumers",
     since: 12,
     async write(site, id) {
       await site.json("PUT", `/consumers/${id}`, { filters: [id], whenFull: "drop" });

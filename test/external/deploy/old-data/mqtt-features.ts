@@ -5,6 +5,7 @@ import { SLOWLY, type StoredFeature } from "./site.ts";
 export const MQTT_FEATURES: readonly StoredFeature[] = [
   {
     name: "a binary retained message with properties",
+    of: "retained",
     since: 1,
     async write(site, id) {
       const payload = Buffer.from([0, 255, 128, 10]);
@@ -27,6 +28,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "an offline session with queued messages",
+    of: "sessions",
     since: 1,
     async write(site, id) {
       const client = await site.connect(id);
@@ -42,6 +44,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a session with one acknowledged message and one in flight",
+    of: "sessions",
     since: 1,
     async write(site, id) {
       const client = await site.connect(id);
@@ -58,6 +61,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a QoS 2 delivery that awaits its PUBCOMP",
+    of: "sessions",
     since: 1,
     async write(site, id) {
       const client = await site.connect(id);
@@ -77,6 +81,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a QoS 2 publish that awaits its PUBREL",
+    of: "sessions",
     since: 1,
     async write(site, id) {
       const client = await site.connect(id);
@@ -95,6 +100,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the will of a connected client",
+    of: "sessions",
     since: 1,
     async write(site, id) {
       await site.connect(id, { will: { topic: id, payload: Buffer.from("gone"), qos: 1, retain: false } });
@@ -103,6 +109,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a shared subscription with a backlog",
+    of: "shared-subscriptions",
     since: 1,
     async write(site, id) {
       const worker = await site.connect(id);
@@ -118,6 +125,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the presence of a connected client",
+    of: "presence",
     since: 6,
     async write(site, id) {
       await site.connect(id, { clean: true, properties: { userProperties: { "jangada-presence": id } } });
@@ -128,6 +136,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the events of clients",
+    of: "presence",
     since: 6,
     async write(site, id) {
       await site.json("PUT", "/presence/clients", { enabled: true });
@@ -142,6 +151,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "the publisher of a message",
+    of: "publishers",
     since: 10,
     async write(site, id) {
       const client = await site.connect(id);
@@ -156,6 +166,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "an ordered shared subscription",
+    of: "shared-subscriptions",
     since: 11,
     async write(site, id) {
       await site.json("PUT", `/shares?name=${id}`, { order: "topic", levels: 2 });
@@ -173,6 +184,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   ...([1, 2] as const).map(
     (qos): StoredFeature => ({
       name: `an ordered shared subscription with QoS ${qos} messages in flight`,
+      of: "shared-subscriptions",
       since: 11,
       async write(site, id) {
         await site.json("PUT", `/shares?name=${id}`, { order: "topic" });
@@ -191,6 +203,7 @@ export const MQTT_FEATURES: readonly StoredFeature[] = [
   ),
   {
     name: "a shared subscription without workers, with a dead letter and a backlog",
+    of: "shared-subscriptions",
     since: 12,
     async write(site, id) {
       const group = `$share/${id}/${id}`;

@@ -14,11 +14,8 @@ import { GROUP } from "../../../../src/replica/directory/data-directory.ts";
 import { Machine } from "../../../../src/state-machine/machine.ts";
 import { LmdbStateStore } from "../../../../src/store/state/lmdb-state-store.ts";
 import { testDirectory } from "../../../support/cleanup.ts";
-import { ACCESS_FEATURES } from "./access-features.ts";
-import { JOB_FEATURES } from "./job-features.ts";
-import { MQTT_FEATURES } from "./mqtt-features.ts";
+import { STORED_FEATURES } from "./features.ts";
 import { type Check, Site } from "./site.ts";
-import { TOPIC_FEATURES } from "./topic-features.ts";
 
 /** The cluster version of every release. Those before 1.0.0 have only a commit. */
 export const VERSIONS: ReadonlyMap<string, number> = new Map([
@@ -33,7 +30,6 @@ export const VERSIONS: ReadonlyMap<string, number> = new Map([
   ["2.0.0", 12],
 ]);
 
-const FEATURES = [...TOPIC_FEATURES, ...MQTT_FEATURES, ...ACCESS_FEATURES, ...JOB_FEATURES];
 const MEMBERS = 3;
 const KILL_ATTEMPTS_MAX = 5;
 /** How long the leader gets to append an entry and write a checkpoint, after it has lost its last follower. */
@@ -86,7 +82,7 @@ export class OldCluster {
   /** Writes one copy of every feature for each member to check. */
   async writeFeatures(round: string): Promise<void> {
     const site = this.siteOf(await this.cluster.leader());
-    for (const [index, { name, since, write }] of FEATURES.entries()) {
+    for (const [index, { name, since, write }] of STORED_FEATURES.entries()) {
       if (since > this.#version) continue;
       const writeFor = async ({ id: memberId }: ClusterNode): Promise<Copy> => {
         const title = `${name}, written ${round}`;

@@ -2,6 +2,7 @@
 import { connect } from "node:net";
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, onTestFinished } from "vitest";
+import type { FeatureName } from "../../../../load/features.ts";
 import type { Account } from "../../../../load/lib/accounts.ts";
 import { JSON_BODY } from "../../../../load/lib/consumer-api.ts";
 import {
@@ -22,6 +23,8 @@ export type Check = (site: Site, origin: "directories" | "backup") => Promise<vo
 
 export interface StoredFeature {
   readonly name: string;
+  /** The product's feature that the data belongs to. */
+  readonly of: FeatureName;
   /** The cluster version of the first release that has the feature. */
   readonly since: number;
   /**

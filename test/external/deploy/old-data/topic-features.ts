@@ -9,6 +9,7 @@ const READINGS = Array.from({ length: 300 }, (_, at) => JSON.stringify({ at, tex
 export const TOPIC_FEATURES: readonly StoredFeature[] = [
   {
     name: "messages with their ids, offsets and times",
+    of: "messages",
     since: 1,
     async write(site, id) {
       await site.publish(id, READINGS.join("\n"), "", BATCH_BODY);
@@ -27,6 +28,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a replaced retained message and a cleared one",
+    of: "retained",
     since: 1,
     async write(site, id) {
       for (const payload of ["old", "dim"]) await site.publish(id, payload, "retain=true");
@@ -39,6 +41,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a topic with its own retention and a deleted one",
+    of: "retention",
     since: 1,
     async write(site, id) {
       const retention = { ageMs: 7_200_000, bytes: 5_000_000 };
@@ -53,6 +56,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "an idempotency key",
+    of: "messages",
     since: 1,
     async write(site, id) {
       const key = { "idempotency-key": id };
@@ -65,6 +69,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "retention rules",
+    of: "retention",
     since: 7,
     async write(site, id) {
       await site.json("PUT", `/retention?filter=${id}/last`, { last: 2 });
@@ -80,6 +85,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a transaction with its idempotency key, and a patch",
+    of: "transactions",
     since: 7,
     async write(site, id) {
       const publish = [{ topic: id, payload: '{"a":1}', retain: true }];
@@ -97,6 +103,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a raised alarm and a muted rule",
+    of: "alarms",
     since: 8,
     async write(site, id) {
       await site.json("PUT", `/alarms/${id}`, { filter: id, when: "t > 8" });
@@ -116,6 +123,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "imported readings",
+    of: "series",
     since: 9,
     async write(site, id) {
       const readings = [1, 2, 3].map((t) => ({ time: 1_700_000_000_000 + t * 60_000, value: { t } }));
@@ -126,6 +134,7 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
   },
   {
     name: "a schema",
+    of: "schemas",
     since: 12,
     async write(site, id) {
       await site.json("PUT", `/schemas?filter=${id}`, { type: "number" });
