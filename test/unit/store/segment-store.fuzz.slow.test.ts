@@ -7,6 +7,7 @@
 import { describe, expect, it } from "vitest";
 import type { Random } from "../../../src/base/runtime/random.ts";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/format/segment-format.ts";
 import { SegmentStore } from "../../../src/store/segment-store.ts";
 import { sample } from "../../support/effort.ts";
 import { MemoryMessageStore } from "../../support/memory-store.ts";
@@ -209,7 +210,7 @@ describe("retention keeps each topic's newest messages, and removes only those b
 });
 
 describe("retention keeps the messages that a reader holds, or reports them as lost", () => {
-  it.each(Array.from({ length: sample(2, 6) }, (_, seed) => seed))("seed %i", async (seed) => {
+  it.each(Array.from({ length: sample(5, 60) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
     const options = { dir: "/d", disk, segmentBytes: 3_000 + chance.below(10_000), recentBytesMax: 0 };
@@ -232,27 +233,38 @@ describe("retention keeps the messages that a reader holds, or reports them as l
       for (let id = 1; id <= TOPICS; id += 1) before.set(id, store.trimmedThrough({ ids: [id] }));
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
-      const outcome = await store.retain({
-        mayCompress: false,
-        cutoffOf: (ageMs) => stream.timeMs - ageMs,
-        bytesMax,
-        heldBytesMax,
-        topic: (id) => ({
-          ageMs: id % 3 === 0 ? chance.below(3_000) : 1e12,
-          bytes: id % 3 === 1 ? 500 : 1e12,
-        }),
-        holds: async () => (id, holders) =>
-          (holders === "lossless" ? undefined : above.get(id)) ?? Number.POSITIVE_INFINITY,
-      });
-      await rewriteAll(store, (committed) => {
-        mark = committed;
-      });
+      const outcome = { lost: new Map<number, number>(), lostMessages: 0 };
+      const reclaim = async (): Promise<void> => {
+        const { lost, lostMessages } = await store.retain({
+          mayCompress: false,
+          cutoffOf: (ageMs) => stream.timeMs - ageMs,
+          bytesMax,
+          heldBytesMax,
+          topic: (id) => ({
+            ageMs: id % 3 === 0 ? chance.below(3_000) : 1e12,
+            bytes: id % 3 === 1 ? 500 : 1e12,
+          }),
+          holds: async () => (id, holders) =>
+            (holders === "lossless" ? undefined : above.get(id)) ?? Number.POSITIVE_INFINITY,
+        });
+        for (const [id, position] of lost) outcome.lost.set(id, position);
+        outcome.lostMessages += lostMessages;
+        await rewriteAll(store, (committed) => {
+          mark = committed;
+        });
+      };
+      // Retention does not count a segment that has no message yet.
+      const limitBytes = bytesMax + heldBytesMax + SEGMENT_HEADER_BYTES;
+      const writtenSegment = mark.segment;
+      await reclaim();
+      // To compact the segment that is being written, a round seals it. Only the next round counts its new index.
+      if (store.bytes() > limitBytes && mark.segment > writtenSegment) await reclaim();
       if (chance.below(3) === 0) {
         await store.close();
         store = new SegmentStore(options);
         await store.open(mark, topicOf);
       }
-      expect(store.bytes()).toBeLessThanOrEqual(bytesMax + heldBytesMax);
+      expect(store.bytes()).toBeLessThanOrEqual(limitBytes);
       let lostMessages = 0;
       for (let id = 1; id <= TOPICS; id += 1) {
         const written = stream.all.filter(({ topic }) => topic.id === id);
