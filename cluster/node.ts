@@ -20,6 +20,7 @@ import { type CoreStatus, RaftCore } from "./engine/raft-core.ts";
 import { ForwardedProposals } from "./forwarded-proposals.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.ts";
+import { LateHeartbeats } from "./late-heartbeats.ts";
 import { Leadership } from "./leadership.ts";
 import { MemberChanges } from "./member-changes.ts";
 import { type MemberReport, MemberReports } from "./member-reports.ts";
@@ -89,6 +90,7 @@ export class RaftNode {
   readonly #proposals: ForwardedProposals;
   readonly #notices: CommitNotices;
   readonly #heartbeats = new Heartbeats();
+  readonly #lateHeartbeats: LateHeartbeats;
   readonly #reports: MemberReports;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
@@ -121,6 +123,7 @@ export class RaftNode {
     const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
     const electionMs = limits.electionTicks * limits.tickMs;
     this.#electionTicks = new ElectionTicks(electionMs);
+    this.#lateHeartbeats = new LateHeartbeats(limits.electionTicks, (from) => this.#receivedBytes(from));
     this.#reads = new Reads({ ...shared, electionMs, readIndex: (context) => this.#core.readIndex(context) });
     this.#changes = new MemberChanges({
       ...shared,
@@ -400,7 +403,7 @@ export class RaftNode {
   }
 
   #createStalledLeader(electionMs: number): StalledLeader {
-    const { id, log, transport, ticker, limits, nameOf, onWarning } = this.#options;
+    const { id, log, ticker, limits, nameOf, onWarning } = this.#options;
     return new StalledLeader({
       id,
       calls: this.calls,
@@ -414,7 +417,7 @@ export class RaftNode {
       canHelp: () =>
         !this.isAbstaining && !this.diskPressure.isPaused && this.diskHealth.condition().hungMs === null,
       writtenIndex: () => log.lastIndex(),
-      receivedBytes: (from) => transport.receivedEntryBytes?.(from) ?? 0,
+      receivedBytes: (from) => this.#receivedBytes(from),
       onWarning,
     });
   }
@@ -525,6 +528,7 @@ export class RaftNode {
    */
   #step(message: PeerMessage): void {
     this.#heartbeats.received(message);
+    this.#lateHeartbeats.received(message);
     if (message.snapshot === null) this.#core.receive(message);
     else if (message.snapshot.index <= this.#core.status().commit) this.#loop?.offer(message);
     else this.#receiver.offered(message);
@@ -558,7 +562,13 @@ export class RaftNode {
     return id === this.#options.id || this.peers().some((peer) => peer.id === id && peer.isAlive);
   }
 
+  #receivedBytes(from: NodeId): number {
+    return this.#options.transport.receivedEntryBytes?.(from) ?? 0;
+  }
+
   #tick(ticks: number): void {
+    const repeated = this.#lateHeartbeats.tick();
+    if (repeated?.term === this.#core.term && this.#admits(repeated)) this.#core.receive(repeated);
     if (this.#electionTicks.passes(this.diskHealth.currentMs)) this.#core.tick();
     this.diskPressure.tick();
     this.stalledLeader.tick();
