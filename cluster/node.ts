@@ -266,6 +266,11 @@ export class RaftNode {
     return this.#receiver.isReceiving || this.#loop?.isInstalling === true;
   }
 
+  /** Whether committed entries wait because the state machine has asked for a pause. */
+  get isResting(): boolean {
+    return this.#loop?.isResting === true;
+  }
+
   get isLeader(): boolean {
     return this.#core.isLeader;
   }

@@ -156,6 +156,11 @@ export class ReadyLoop {
     return this.#hardState;
   }
 
+  /** Whether the state machine has asked for a pause. See `StateMachine.rest`. */
+  get isResting(): boolean {
+    return this.#rest !== null;
+  }
+
   /**
    * Whether applying committed entries is suspended, because the state machine is paused or disk space is
    * low.

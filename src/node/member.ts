@@ -179,6 +179,7 @@ export class LocalMember {
       isReadyLeader: () => raft.isReadyLeader,
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
+      isResting: () => raft.isResting,
       isAdmitted: () => true,
       disk: () => this.#diskStatus(),
       diskFreeSpace: () => this.#diskFreeSpace(),

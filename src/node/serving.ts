@@ -45,7 +45,7 @@ import type { ServingPorts } from "./ports.ts";
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
-    Pick<SubmitterOptions, "propose" | "isLeader"> {
+    Pick<SubmitterOptions, "propose" | "isLeader" | "isResting"> {
   /** The number that identifies the Raft group. It is part of the message ids that clients receive. */
   readonly group: number;
   /**
@@ -154,6 +154,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     propose: upstream.propose,
     isLeader: upstream.isLeader,
     isAlone: upstream.isAlone,
+    isResting: upstream.isResting,
     isRefusing: () => ports.lifecycle.refusal() !== null || !upstream.isAdmitted(),
     admission: control.admission,
     ledger,

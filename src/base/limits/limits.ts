@@ -105,7 +105,10 @@ export const limits = Object.freeze({
    * has 64 to 256 KiB.
    */
   proposalBytesTarget: 256 * KIB,
-  /** The maximum number of log entries that one process has proposed but not yet applied. */
+  /**
+   * The maximum number of log entries that one process has proposed but not yet applied. A single node exceeds it
+   * while it pauses its log.
+   */
   proposalsInFlightMax: 4,
   /**
    * The maximum total size and number of commands, such as publishes, that wait on one node for a Raft

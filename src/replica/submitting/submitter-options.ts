@@ -29,6 +29,8 @@ export interface SubmitterOptions {
    * batch in flight would not speed them up.
    */
   readonly isAlone?: () => boolean;
+  /** Returns whether this member has paused applying its log, for example until a checkpoint is written. */
+  readonly isResting?: (() => boolean) | undefined;
   /** Returns whether the node refuses every write, as when it has no leader. */
   readonly isRefusing?: () => boolean;
   readonly schemas?: SchemaCheck;
@@ -49,8 +51,8 @@ export interface SubmitterOptions {
     readonly proposalsInFlightMax: number;
     readonly queueWorkMax: number;
     /**
-     * The longest time that a caller waits for a result. After that, the command fails with
-     * `outcome_unknown`.
+     * The longest time that a caller waits for a result, unless a single node pauses its log meanwhile. After
+     * that, the command fails with `outcome_unknown`.
      */
     readonly submitTimeoutMs: number;
   };

@@ -6,6 +6,9 @@
  * A batch may be lost, so it is proposed again after a leader change or a timeout. Duplicates are harmless,
  * because the state machine applies each batch number once and in order. If a batch reaches the log after its
  * deadline, its commands are not executed.
+ *
+ * A single node that pauses its log for a checkpoint lets its callers wait longer. It can still commit their
+ * batches, and they have no other node to try.
  */
 
 import { ERROR_CODES, type ErrorCode, FatalError } from "../../base/errors.ts";
@@ -34,6 +37,8 @@ const SPACING_MS_MIN = 1;
  * batch is not accepted after its callers have timed out.
  */
 const DEADLINE_RATIO = 0.9;
+/** The callers that a single node's pause has held up wait this many timeouts. A longer pause may never end. */
+const PAUSED_TIMEOUTS = 6;
 /**
  * A new batch of commands is started when applying the current one would generate more than this many bytes.
  * For example, a small JSON patch generates a full copy of the message that it modifies. That message may
@@ -51,6 +56,8 @@ export class Submitter {
   #begunMs = 0;
   /** When a batch was last applied, or the queue last ceased to be empty. */
   #progressMs = 0;
+  /** When this node was last seen to pause its log while it was the only member. */
+  #pausedMs = Number.NEGATIVE_INFINITY;
   #ahead: Ahead = { work: 0, sinceMs: 0 };
   #follows = false;
   #schemaRevision = 0;
@@ -285,7 +292,7 @@ export class Submitter {
     });
   }
 
-  #flush(): void {
+  #flush(inFlightMax = this.#options.limits.proposalsInFlightMax): void {
     for (let batch = this.#unsent[0]; batch !== undefined; batch = this.#unsent[0]) {
       if (!this.#options.propose(markedPayload(batch))) {
         this.#retryLater();
@@ -294,7 +301,7 @@ export class Submitter {
       this.#unsent.shift();
     }
     if (this.#waiting.length > 0) this.#close();
-    while (this.#closed.length > 0 && this.#inFlight.length < this.#options.limits.proposalsInFlightMax) {
+    while (this.#closed.length > 0 && this.#inFlight.length < inFlightMax) {
       const batch = this.#closed[0];
       if (batch === undefined || !this.#options.propose(markedPayload(batch))) {
         this.#retryLater();
@@ -387,15 +394,21 @@ export class Submitter {
   /** Starts the timer that resends overdue batches and times out callers that have waited too long. */
   #watch(): void {
     if (this.#cancelWatch !== null) return;
-    const { clock, limits } = this.#options;
+    const { clock, limits, isAlone, isResting } = this.#options;
     this.#cancelWatch = clock.every(CHECK_MS, () => {
       if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
+      if (isResting?.() && isAlone?.()) {
+        this.#pausedMs = nowMs;
+        // The batches in flight are not applied during a pause, so those behind them would miss their deadlines.
+        this.#flush(Number.POSITIVE_INFINITY);
+      }
       // If the batch that is still collecting commands has timed out, close it. That moves it to `#closed`,
       // where the loop below finds it and fails its callers.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitTimeoutMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
-        if (nowMs - batch.begunMs > limits.submitTimeoutMs) this.#respondUnknown(batch);
+        const timeouts = batch.begunMs <= this.#pausedMs ? PAUSED_TIMEOUTS : 1;
+        if (nowMs - batch.begunMs > timeouts * limits.submitTimeoutMs) this.#respondUnknown(batch);
       }
       this.writes.advance();
       if (this.#inFlight.length > 0 && !this.#options.isLeader())

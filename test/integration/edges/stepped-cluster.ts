@@ -1,7 +1,7 @@
 /**
- * Three real members and their edges in this process, with links that a test can cut. Their simulated clock advances
- * only while the test waits, and pauses during disk I/O and socket connects. A minute therefore passes quickly, and a
- * busy machine does not change the outcome.
+ * Real members, three by default, and their edges in this process, with links that a test can cut. Their simulated
+ * clock advances only while the test waits, and pauses during disk I/O and socket connects. A minute therefore passes
+ * quickly, and a busy machine does not change the outcome.
  */
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
@@ -40,11 +40,11 @@ export class SteppedCluster {
   readonly #proxies = new Map<Logged, readonly TcpProxy[]>();
   #runsFreely = false;
 
-  static async start(settings: Settings = {}): Promise<SteppedCluster> {
+  static async start(settings: Settings = {}, startMembers = threeMembers): Promise<SteppedCluster> {
     const cluster = new SteppedCluster();
     cluster.#takeClock();
     cluster.#takeLinks();
-    cluster.members = await cluster.#started(threeMembers({ durability: "os", ...settings }));
+    cluster.members = await cluster.#started(startMembers({ durability: "os", ...settings }));
     // Give the leader time to adopt the newest cluster version.
     await cluster.pass(3_000);
     return cluster;

@@ -17,6 +17,8 @@ describe("a submitter whose proposals can be lost", () => {
   let hasLeader: boolean;
   /** This node is the leader. */
   let isLeader: boolean;
+  let isAlone: boolean;
+  let isResting: boolean;
   let answers: string[];
   let index: number;
   let submitter: Submitter;
@@ -27,6 +29,8 @@ describe("a submitter whose proposals can be lost", () => {
     sent = [];
     hasLeader = true;
     isLeader = false;
+    isAlone = false;
+    isResting = false;
     answers = [];
     index = 1;
     submitter = createSubmitter(1);
@@ -42,6 +46,8 @@ describe("a submitter whose proposals can be lost", () => {
         return hasLeader;
       },
       isLeader: () => isLeader,
+      isAlone: () => isAlone,
+      isResting: () => isResting,
       ...admissionOf(() => machine),
       clock,
       publishSeconds: { observe: () => undefined },
@@ -189,6 +195,32 @@ describe("a submitter whose proposals can be lost", () => {
     expect(sequences()).toEqual([1, 2]);
     commit(0, 1);
     expect(answers).toEqual(["a@0", "b@1"]);
+  });
+
+  test("a single node proposes all its batches during a pause, before their deadlines", () => {
+    isAlone = isLeader = isResting = true;
+    for (const text of ["a", "b", "c", "d", "e"]) submit(text);
+    clock.advance(500);
+    expect(sent).toHaveLength(5);
+  });
+
+  test("a single node has its usual timeout again after a pause", () => {
+    isAlone = isLeader = isResting = true;
+    submit("a");
+    clock.advance(4_000);
+    isResting = false;
+    commit(0);
+    clock.advance(1);
+    submit("b");
+    clock.advance(3_500);
+    expect(answers).toEqual(["a@0", "b:outcome_unknown"]);
+  });
+
+  test("a pause does not extend the timeout of a member that has peers", () => {
+    isResting = true;
+    submit("a");
+    clock.advance(3_500);
+    expect(answers).toEqual(["a:outcome_unknown"]);
   });
 
   test("reports outcome_unknown after the timeout, and still commits the batch, whose commands are then too late", () => {
