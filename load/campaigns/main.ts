@@ -96,8 +96,8 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   compatibility: {
     file: "load/campaigns/compatibility/main.ts",
     summary: "short user programs on each 1.x release and on this build; needs Linux and Chromium",
-    // `.ci/full` has a separate step for this campaign, which runs all its programs.
-    short: { test: ".ci/full" },
+    // `.ci/release` has a separate step for this campaign, which runs all its programs.
+    short: { test: ".ci/release" },
   },
   backup: {
     file: "load/campaigns/backup/main.ts",
@@ -120,8 +120,8 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   "home-assistant": {
     file: "load/campaigns/home-assistant/main.ts",
     summary: "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
-    // `.ci/full` has a separate step for this campaign, because it has to install so much.
-    short: { test: ".ci/full" },
+    // `.ci/release` has a separate step for this campaign, because it has to install so much.
+    short: { test: ".ci/release" },
   },
   "crash-places": {
     file: "test/integration/crash-places/main.ts",
