@@ -27,7 +27,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary:
       "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
     // test/integration/cluster has a short form of the kills and partitions.
-    short: ["--only fill-alone"],
+    short: ["--only fill-alone,fill-follower"],
   },
   health: {
     file: "load/campaigns/health/main.ts",

@@ -1,13 +1,14 @@
 /**
  * Scenarios in which publishers fill small disks. Each restarts the nodes while they are full, frees the disks and checks
- * the messages. The nodes have their default file sizes. The campaign `health` checks the alerts.
+ * the messages. The nodes have their default file sizes.
  */
 
 import { statfsSync } from "node:fs";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { JSON_BODY } from "../../lib/consumer-api.ts";
 import { askOnce } from "../../lib/http-client.ts";
-import { waitUntil } from "../../lib/support.ts";
+import { temporaryDirectory, waitUntil } from "../../lib/support.ts";
+import { watchAlerts } from "../harness/alerts.ts";
 import { stopCleanly } from "../harness/node-ends.ts";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.ts";
 import { SmallDiskTestbed } from "./failing-disk.ts";
@@ -65,6 +66,19 @@ class Round {
     const { acknowledgedBytes, refusals } = this.#bulk;
     if (this.#pauses && refusals > 0) throw new Error(`members with room refused ${refusals} publishes`);
     await this.#isFull(`full, with ${Math.round(acknowledgedBytes / MIB)} MiB acknowledged`);
+    if (this.#pauses) await this.#expectPauseAlert();
+  }
+
+  /** The campaign `health` checks the alert of a full disk, but stores too little to make a member pause. */
+  async #expectPauseAlert(): Promise<void> {
+    await using cleanUps = new AsyncDisposableStack();
+    const readAlerts = await watchAlerts({
+      cluster: this.#course.cluster,
+      directory: temporaryDirectory("prometheus"),
+      atClose: (cleanUp) => cleanUps.defer(async () => void (await cleanUp())),
+    });
+    const isFiring = async () => (await readAlerts())?.includes("JangadaMemberPaused") === true;
+    await this.#until("JangadaMemberPaused fires", isFiring);
   }
 
   async restart(): Promise<void> {

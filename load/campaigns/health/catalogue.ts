@@ -192,7 +192,7 @@ function dataLost(lose: (site: Site, victim: ClusterNode) => Promise<void>): Sce
 
 export const CATALOGUE = {
   "kill-leader": killed("leader"),
-  "kill-follower": killed("follower", { alerts: ["JangadaQuorumAtRisk"] }),
+  "kill-follower": killed("follower", { alert: "JangadaQuorumAtRisk" }),
   "kill-majority": on(loopback, async ({ leader, follower, other }) => {
     await Promise.all([leader.kill(), follower.kill()]);
     const repair = () => Promise.all([leader.start(), follower.start()]);
@@ -229,7 +229,7 @@ export const CATALOGUE = {
     for (const { id } of all) await testbed.disturb(id, 0.15, 0);
     return { groups: [{ at: all, kinds: LINK_KINDS }], repair: () => testbed.heal() };
   }),
-  "link-followers": brokenLink("other", { alerts: ["JangadaLinkBroken"] }),
+  "link-followers": brokenLink("other", { alert: "JangadaLinkBroken" }),
   "link-leader": brokenLink("leader"),
   "clock-follower": wrongClock("follower", -25 * HOUR_MS),
   "clock-leader": wrongClock("leader", 25 * HOUR_MS),
@@ -249,9 +249,9 @@ export const CATALOGUE = {
       const groups = [{ at: all, kinds: ["disk_full"], about: [id], isCritical: true }];
       return { groups, repair: () => testbed.free(id) };
     },
-    { alerts: ["JangadaDiskFull", "JangadaMemberPaused"] },
+    { alert: "JangadaDiskFull" },
   ),
-  "hung-follower": hungDisk("follower", { alerts: ["JangadaDiskHung"] }),
+  "hung-follower": hungDisk("follower", { alert: "JangadaDiskHung" }),
   "hung-leader": hungDisk("leader", { handovers: [0, 1] }),
   "hung-single": hungDisk("leader", { size: 1 }),
   "slow-follower": slowDisks(({ follower }) => [follower], 0),

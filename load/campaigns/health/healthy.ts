@@ -2,9 +2,9 @@
 
 import { openSse } from "../../lib/sse-stream.ts";
 import { delay } from "../../lib/support.ts";
+import { watchAlerts } from "../harness/alerts.ts";
 import { messageOf, until } from "../harness/campaign.ts";
 import { stopCleanly } from "../harness/node-ends.ts";
-import { watchAlerts } from "./alerts.ts";
 import { diagnosisAt, problemsOf } from "./diagnosis.ts";
 import { Outcome, waitUntilHealthy } from "./scenario.ts";
 import type { Site } from "./site.ts";

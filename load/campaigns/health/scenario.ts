@@ -2,8 +2,8 @@
 
 import type { ClusterNode } from "../../lib/cluster-node.ts";
 import { delay, waitUntil } from "../../lib/support.ts";
+import { watchAlerts } from "../harness/alerts.ts";
 import { Campaign, messageOf, until } from "../harness/campaign.ts";
-import { watchAlerts } from "./alerts.ts";
 import {
   complaintsAbout,
   type Diagnosis,
@@ -38,8 +38,8 @@ export interface Rules {
   readonly isFromStart?: boolean;
   /** The members must still report the fault after this time. */
   readonly lastsMs?: number;
-  /** The alerts that have to fire, and to end after the repair. */
-  readonly alerts?: readonly string[];
+  /** The alert that has to fire, and to end after the repair. */
+  readonly alert?: string;
   /** How many times the leader may step down because of a slow disk, as a list of the allowed counts. By default it must not step down. */
   readonly handovers?: readonly number[];
 }
@@ -165,21 +165,15 @@ export async function runScenario(
 ): Promise<Outcome> {
   const outcome = new Outcome(console.log);
   const { cluster } = site;
-  const { alerts = [] } = rules;
+  const { alert } = rules;
   try {
-    const readAlerts = alerts.length === 0 ? null : await watchAlerts(site);
-    /** Waits for the alerts to start or stop firing, and resolves with whether they did so in time. Without any, the result is true. */
+    const readAlerts = alert === undefined ? null : await watchAlerts(site);
+    /** Waits for the alert to start or stop firing, and resolves with whether it did so in time. Without an alert, the result is true. */
     const alertBecomes = async (isFiring: boolean): Promise<boolean> => {
-      if (readAlerts === null) return true;
-      const isSo = async (): Promise<boolean> => {
-        const firing = await readAlerts();
-        return alerts.every((alert) => firing?.includes(alert) === isFiring);
-      };
+      if (readAlerts === null || alert === undefined) return true;
+      const isSo = async () => (await readAlerts())?.includes(alert) === isFiring;
       if (await waitUntil(isSo, ALERT_WITHIN_MS, POLL_MS)) return true;
-      outcome.report(
-        "late",
-        `${alerts.join(" or ")} ${isFiring ? "does not fire" : "fires without the fault"}`,
-      );
+      outcome.report("late", `${alert} ${isFiring ? "does not fire" : "fires without the fault"}`);
       return false;
     };
     await until("a publish is acknowledged", () => site.acknowledged > 0);
@@ -191,7 +185,7 @@ export async function runScenario(
     const { groups, unready, repair } = await inject({ leader, follower, other, all: cluster.nodes });
     const injectedAtMs = performance.now();
     const fired = alertBecomes(true).then((hasFired) => {
-      if (hasFired && readAlerts !== null) outcome.alertMs = performance.now() - injectedAtMs;
+      if (hasFired && alert !== undefined) outcome.alertMs = performance.now() - injectedAtMs;
     });
     const named = await watch(groups, NAMED_WITHIN_MS, rules.lastsMs);
     outcome.namedMs = named.afterMs;

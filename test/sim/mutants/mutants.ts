@@ -354,7 +354,7 @@ const SESSIONS: readonly Mutant[] = [
     edits: edit(
       `${MQTT}/publisher.ts`,
       "this.#submit(packet, target, key);",
-      "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId); this.#submit(packet, target, key); }",
+      "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId, RECEIVED); this.#submit(packet, target, key); }",
     ),
     shows: /pubrec for/,
   },

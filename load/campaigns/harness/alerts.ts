@@ -3,13 +3,19 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../lib/children.ts";
+import type { Cluster } from "../../lib/cluster.ts";
+import { askOnce } from "../../lib/http-client.ts";
 import { findProgram, repositoryRoot } from "../../lib/paths.ts";
 import { freePort } from "../../lib/support.ts";
-import { get } from "./diagnosis.ts";
-import type { Site } from "./site.ts";
 
 /** Resolves with the names of the alerts that fire. The result is null until Prometheus responds and has scraped every member. */
 export type ReadAlerts = () => Promise<readonly string[] | null>;
+
+interface Site {
+  readonly cluster: Cluster;
+  readonly directory: string;
+  atClose(cleanUp: () => unknown): void;
+}
 
 export async function watchAlerts(site: Site): Promise<ReadAlerts> {
   const program = findProgram("prometheus");
@@ -30,8 +36,12 @@ export async function watchAlerts(site: Site): Promise<ReadAlerts> {
   ]);
   site.atClose(() => child.stop("SIGKILL"));
   const query = async (expression: string): Promise<{ metric: { alertname: string } }[] | null> => {
-    const { status, body } = await get(address, `/api/v1/query?query=${encodeURIComponent(expression)}`);
-    return status === 200 ? JSON.parse(body).data.result : null;
+    const response = await askOnce(
+      address,
+      "GET",
+      `/api/v1/query?query=${encodeURIComponent(expression)}`,
+    ).catch(() => null);
+    return response?.status === 200 ? JSON.parse(response.body).data.result : null;
   };
   return async () => {
     // Check that every member was scraped. Otherwise a Prometheus that reaches no node would make the cluster look healthy.
