@@ -406,11 +406,11 @@ class MqttLink implements BridgeLink {
    * previous connection may have closed before sending its SUBSCRIBE.
    */
   async #subscribe(peer: Peer, hasSession: boolean): Promise<void> {
-    // Extend the SUBACK timeout while messages arrive. The SUBACK is queued behind the session's backlog,
-    // which takes long on a slow network.
+    // Extend the SUBACK timeout while messages arrive or reading is paused. The SUBACK is queued behind the
+    // session's backlog, which takes long on a slow network or a busy node.
     const wait = (receivedBefore: number): void => {
       this.#cancelSubscribing = this.#parts.clock.after(3 * limits.bridgeConnectMs, () => {
-        if (this.#received > receivedBefore) wait(this.#received);
+        if (this.#received > receivedBefore || this.#isPaused) wait(this.#received);
         else
           this.#fail(
             `${this.#remoteAddress} did not acknowledge the subscription; check the bridge's permissions there`,

@@ -1,7 +1,8 @@
 /** Tests how a bridge stores the messages that it receives. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.ts";
 import type { LinkTerms } from "../../../src/services/consumers/bridge/link.ts";
+import { RETRY_MS } from "../../../src/services/queues/parts.ts";
 import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.ts";
 
 const RETAIN = { retain: true };
@@ -42,7 +43,7 @@ it.each([
 
 it("a bridge does not acknowledge a message that it temporarily cannot store, so the remote broker keeps it", async () => {
   const node = await linked();
-  node.refuses = "receive";
+  [node.refuses, node.refusal] = ["receive", "not_ready"];
   node.link.bring("a");
   await node.run();
   expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
@@ -59,6 +60,49 @@ it("on a full disk, a bridge disconnects after a while so that the remote broker
   expect([await node.puback(), node.messages.map(text)]).toEqual(["ours", ["ours"]]);
   await node.settle(10_000);
   expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
+});
+
+describe("a bridge whose node has a full write queue", () => {
+  async function refused(): Promise<BridgeNode> {
+    const node = await linked();
+    [node.refuses, node.refusal] = ["receive", "overloaded"];
+    node.link.bring("a");
+    node.refuses = null;
+    return node;
+  }
+
+  it("stops reading, and keeps its connection", async () => {
+    const node = await refused();
+    node.refuses = "receive";
+    for (let tries = 0; tries < 3; tries += 1) await node.settle(RETRY_MS);
+    expect(node.links).toMatchObject([{ state: "paused", acknowledged: [] }]);
+  });
+
+  it("stores what it has read in order once there is space, and reads on", async () => {
+    const node = await refused();
+    node.link.bring("b", { qos: 0 });
+    await node.settle(RETRY_MS);
+    expect(node.messages.map(text)).toEqual(["a", "b"]);
+    expect(node.links).toMatchObject([{ state: "open", acknowledged: ["a", "b"] }]);
+  });
+
+  it("does not let a waiting message overtake one that then finds the disk full", async () => {
+    const node = await refused();
+    node.link.bring("b");
+    const refuses = vi.fn<() => "receive" | null>(() => null).mockReturnValueOnce("receive");
+    Object.defineProperty(node, "refuses", { get: refuses });
+    node.refusal = "disk_full";
+    node.clock.advance(RETRY_MS);
+    await node.settle();
+    expect([node.messages, node.link.acknowledged, node.link.state]).toEqual([[], [], "open"]);
+  });
+
+  it("leaves a waiting message to the next connection if this one ends", async () => {
+    const node = await refused();
+    await node.hangUp();
+    await node.settle(RETRY_MS);
+    expect(node.messages).toEqual([]);
+  });
 });
 
 it("a bridge stops reading while it waits for its turn", async () => {

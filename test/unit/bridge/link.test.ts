@@ -14,7 +14,9 @@ import { ManualClock } from "../../support/manual-clock.ts";
 
 const SETTINGS = bridgeSettings({ in: ["a"], protocol: "3.1.1", keepAliveSeconds: 600 });
 
-it("the SUBACK timeout does not expire while messages keep arriving", async ({ onTestFinished }) => {
+it("the SUBACK timeout does not expire while a backlog may be ahead of the SUBACK", async ({
+  onTestFinished,
+}) => {
   const broker = createServer();
   await once(broker.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void broker.close());
@@ -43,6 +45,10 @@ it("the SUBACK timeout does not expire while messages keep arriving", async ({ o
     clock.advance(3 * limits.bridgeConnectMs);
     expect(listener.ended).not.toHaveBeenCalled();
   }
+  link.pause();
+  clock.advance(3 * limits.bridgeConnectMs);
+  expect(listener.ended).not.toHaveBeenCalled();
+  link.resume();
   clock.advance(3 * limits.bridgeConnectMs);
   expect(listener.ended.mock.calls[0]?.[0].reason).toContain("did not acknowledge the subscription");
 });

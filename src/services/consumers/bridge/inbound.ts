@@ -14,7 +14,7 @@ import { type Consumer, describeRejectedMessage } from "../../../state-machine/c
 import type { CommandResult } from "../../../state-machine/effects.ts";
 import { createMessage } from "../../../state-machine/message.ts";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.ts";
-import { submit } from "../../queues/parts.ts";
+import { RETRY_MS, submit } from "../../queues/parts.ts";
 import { type ConsumerParts, pushReportOf } from "../parts.ts";
 import { BacklogDetector } from "./backlog.ts";
 import type { Acknowledge, BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.ts";
@@ -77,6 +77,12 @@ export class Inbound {
    * The unacknowledged incoming messages, oldest first, since PUBACKs must be sent in order (MQTT-4.6.0-2).
    */
   readonly #waiting = new Set<Waiting>();
+  /**
+   * The commands that wait for space in the node's write queue, oldest first. Reading is paused meanwhile, so there
+   * are few. Reconnecting instead would lose QoS 0 messages, and bring the others back in the same burst.
+   */
+  readonly #unsubmitted = new Map<Waiting, Command>();
+  #cancelRetry: Cancel | null = null;
   readonly #replay: Replay;
   readonly #backlog: BacklogDetector;
   /**
@@ -113,6 +119,8 @@ export class Inbound {
     this.#isStopped = true;
     this.#parts.parts.broker.writes.cancel(this.#sender);
     this.#cancelNoCapacity?.();
+    this.#cancelRetry?.();
+    this.#unsubmitted.clear();
   }
 
   take(message: LinkMessage | UnfitMessage | null, acknowledge: Acknowledge): void {
@@ -128,20 +136,54 @@ export class Inbound {
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, topic, message);
     if (command === null) this.#done(waiting);
-    else parts.broker.submit(command, (result) => this.#onResult(waiting, result), undefined, "dead-letter");
+    else this.#unsubmitted.set(waiting, command);
+    if (this.#cancelRetry === null) this.#submitInOrder();
+    if (this.#isStopped) return;
     const bytes = message !== null && "payload" in message ? message.payload.length : 0;
     this.#isWaitingForTurn ||= !parts.broker.writes.take(this.#sender, workOf(bytes));
     this.#controlFlow();
   }
 
+  /** Submits the waiting commands until the write queue is full, and tries the rest again later. */
+  #submitInOrder(): void {
+    for (const [waiting, command] of this.#unsubmitted) {
+      const isLeftToNextConnection = this.#cancelNoCapacity !== null && waiting.onceTo === null;
+      if (!isLeftToNextConnection && !this.#trySubmit(waiting, command)) {
+        this.#cancelRetry = this.#parts.parts.clock.after(RETRY_MS, () => {
+          this.#cancelRetry = null;
+          this.#submitInOrder();
+          if (!this.#isStopped) this.#controlFlow();
+        });
+        return;
+      }
+      this.#unsubmitted.delete(waiting);
+    }
+  }
+
   /**
-   * Applies backpressure: pauses reading while too many messages are uncommitted or the bridge waits
-   * for its turn. MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. If a whole backlog were
-   * read at once, its commits would time out and it would be redelivered.
+   * Submits a command, and returns false if the write queue is full. Only an immediate refusal counts, because no
+   * later message has been submitted yet, and so a retry keeps the order.
+   */
+  #trySubmit(waiting: Waiting, command: Command): boolean {
+    let hasReturned = false;
+    let isQueueFull = false;
+    const done = (result: CommandResult): void => {
+      isQueueFull = !hasReturned && result.kind === "failed" && result.code === "overloaded";
+      if (!isQueueFull) this.#onResult(waiting, result);
+    };
+    this.#parts.parts.broker.submit(command, done, undefined, "dead-letter");
+    hasReturned = true;
+    return !isQueueFull;
+  }
+
+  /**
+   * Applies backpressure: pauses reading while too many messages are uncommitted, or the bridge waits for its turn
+   * or for space in the write queue. MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. If a whole
+   * backlog were read at once, its commits would time out and it would be redelivered.
    */
   #controlFlow(): void {
     const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoCapacity === null;
-    if (this.#isPaused === (isFull || this.#isWaitingForTurn)) return;
+    if (this.#isPaused === (isFull || this.#isWaitingForTurn || this.#unsubmitted.size > 0)) return;
     this.#isPaused = !this.#isPaused;
     if (this.#isPaused) this.#parts.link.pause();
     else this.#parts.link.resume();
