@@ -487,10 +487,14 @@ class Simulation {
       [...this.#clients, book, consumers, delays, this.#setting.otherBroker.book].flatMap(
         ({ name, lacks }) => (lacks === null ? [] : [`${name} lacks ${lacks}`]),
       );
+    const isCompleteWithin = (ms: number) =>
+      this.#world.runUntil(this.#world.nowMs + ms, () => lacking().length === 0);
     // A consumer that runs one job at a time and retries failures can take minutes, so keep waiting as long as its backlog shrinks.
     for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before;) {
       before = consumers.unfinished;
-      if (await this.#world.runUntil(this.#world.nowMs + CLIENTS_MS, () => lacking().length === 0)) return;
+      if (await isCompleteWithin(CLIENTS_MS)) return;
+      const { retryAfterJumpMs } = consumers;
+      if (retryAfterJumpMs > 0 && (await isCompleteWithin(retryAfterJumpMs + CLIENTS_MS))) return;
     }
     this.#world.fail(`not within ${CLIENTS_MS} ms: ${lacking().join(", ")}`);
   }

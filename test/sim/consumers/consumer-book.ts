@@ -3,6 +3,7 @@
  * class updates from the log. Every job that goes to a worker or a webhook endpoint is then compared with that model.
  */
 
+import { limits } from "../../../src/base/limits/limits.ts";
 import type { JobDelivery } from "../../../src/services/consumers/consumers.ts";
 import {
   type AckCommand,
@@ -74,6 +75,18 @@ export class ConsumerBook implements Moment {
       if (this.hasWork(number)) return `an empty table and backlog at ${model.name}`;
     }
     return null;
+  }
+
+  /**
+   * How long the consumers wait to retry their failing endpoints, if log time may have jumped, and otherwise 0. The
+   * delay grows with an outage's length in log time, so a jump can make it five minutes at once.
+   */
+  get retryAfterJumpMs(): number {
+    if (this.time.isTrue) return 0;
+    const dueMs = [...this.#live.keys()].map(
+      (number) => (this.#machine.consumers.byNumber(number) as ConsumerState).probeAtMs,
+    );
+    return Math.min(Math.max(this.timeMs, ...dueMs) - this.timeMs, limits.outageMsMax);
   }
 
   /** The number of messages that consumers have yet to finish or skip. It cannot grow after publishes and changes have stopped. */
