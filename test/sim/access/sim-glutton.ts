@@ -1,5 +1,6 @@
 /** Checks that one user cannot crowd out the others. A user floods a node with commands, and the node must still accept a second user's. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.ts";
+import type { Done } from "../../../src/replica/submitting/batch.ts";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.ts";
 import { DELAYED } from "../delays/delay-book.ts";
 import type { Life } from "../nodes/life.ts";
@@ -38,14 +39,18 @@ export class SimGlutton {
       const grants = { read: ["#"], write: ["#"] };
       return { ...ANONYMOUS_IDENTITY, by: "service", user, revision: access.revision, grants };
     };
-    for (let left = FLOOD; left > 0; left -= 1)
-      life.submit(make(this.#id()), () => undefined, loginOf(GLUTTON));
+    let accepted = FLOOD;
+    const count: Done = ({ kind }) => {
+      if (kind === "failed") accepted -= 1;
+    };
+    for (let left = FLOOD; left > 0; left -= 1) life.submit(make(this.#id()), count, loginOf(GLUTTON));
     // The second user has a new name each time, so that it has nothing in the queue.
     life.submit(
       { kind: "cancel-delay", topic: LATER, key: "none" },
       (result) =>
         world.check(
-          isBusy || result.kind !== "failed" || result.code !== "overloaded",
+          // Any user may queue one command. If the flood got no more, the others had already filled the queue.
+          isBusy || accepted <= 1 || result.kind !== "failed" || result.code !== "overloaded",
           () => `a modest user is refused at node ${life.id}, behind another's flood of ${name}`,
         ),
       loginOf(`modest-${this.#id()}`),
