@@ -20,7 +20,7 @@ import type { Machine } from "../../../src/state-machine/machine.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
 import type { AccessBook } from "../access/access-book.ts";
-import { isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.ts";
+import { ALARMS, isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.ts";
 import { ABANDONED_QUEUE } from "../retention/log-model.ts";
 import type { TimeBook } from "../time/time-book.ts";
 import type { World } from "../world/world.ts";
@@ -99,7 +99,8 @@ export class ConsumerBook implements Moment {
     const consumer = this.#machine.consumers.byNumber(number);
     if (consumer === undefined || consumer.isUnauthorized) return false;
     const hasBookmark = [...consumer.bookmarks.values()].some(({ isWithheld }) => !isWithheld);
-    return consumer.size > 0 || hasBookmark || consumer.backlog !== null || consumer.redrive !== null;
+    const hasJob = consumer.size > redrivenBehindWithheld(consumer as ConsumerState);
+    return hasJob || hasBookmark || consumer.backlog !== null || consumer.redrive !== null;
   }
 
   /** Checks a committed batch. `AccessBook` must have applied it first. */
@@ -267,6 +268,9 @@ export class ConsumerBook implements Moment {
     }
     const model = [...this.#live.values()].find((it) => it.name === name)!;
     const unread = this.#messages.slice(0, this.#head).filter(({ topic }) => !model.matches(topic.name));
+    const uncovered = this.#raisedAlarms().filter(
+      ({ topic }) => revision === 0 || !model.sendsAlarm(topic.name),
+    );
     model.configure(settings);
     if (seek !== null || revision === 0) {
       model.seek();
@@ -277,9 +281,17 @@ export class ConsumerBook implements Moment {
       // New filters may match older messages in the backlog. The consumer may deliver or skip such messages.
       for (const message of unread) if (!model.knows(message.position)) this.#offer(model, message, true);
     }
+    for (const alarm of uncovered) if (model.sendsAlarm(alarm.topic.name)) model.addRaised(alarm);
     if (isPaused !== null) model.isPaused = isPaused;
     if (redrives) model.redrive();
     this.#narrow(model);
+  }
+
+  /** Returns the messages of the raised alarms. An alarm is raised if its topic's last message is retained. */
+  #raisedAlarms(): StoredMessage[] {
+    const alarms = this.#messages.slice(0, this.#head).filter(({ topic }) => topic.name.startsWith(ALARMS));
+    const lastOfTopic = new Map(alarms.map((message) => [message.topic.id, message]));
+    return [...lastOfTopic.values()].filter(({ retain }) => retain);
   }
 
   #advanceTo(head: number): void {
@@ -405,6 +417,19 @@ export class ConsumerBook implements Moment {
       () => `consumer ${model.name} counts ${done} done of ${model.done}`,
     );
   }
+}
+
+/** Counts the redriven jobs that wait for their turn in an ordered topic, whose first job waits for a permission. */
+function redrivenBehindWithheld({ table }: ConsumerState): number {
+  if (table.redrivenCount === 0) return 0;
+  return [...table.all()].filter(
+    ({ isRedriven, isWithheld, state, lane }) =>
+      isRedriven &&
+      !isWithheld &&
+      (state === "waiting" || state === "held") &&
+      table.laneSize(lane) > 0 &&
+      table.firstOf(lane)!.isWithheld,
+  ).length;
 }
 
 function grantAt({ grants }: ConsumerModel, position: number, index: number): Grant | undefined {

@@ -11,7 +11,7 @@ import type { Lease } from "../../../src/state-machine/effects.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
 import { DROPPED_TOPIC } from "../bridge/bridge-operator.ts";
-import { isFromDeleted } from "../checkers/ledger.ts";
+import { ALARMS, isFromDeleted } from "../checkers/ledger.ts";
 import type { TimeBook } from "../time/time-book.ts";
 import type { World } from "../world/world.ts";
 
@@ -109,6 +109,11 @@ export class ConsumerModel {
     return this.settings.filters.some((filter) => filterMatches(filter, topic));
   }
 
+  /** Returns whether the consumer is a webhook that covers this topic, and the topic is an alarm's. */
+  sendsAlarm(topic: string): boolean {
+    return this.isPushed && !this.isBridge && topic.startsWith(ALARMS) && this.matches(topic);
+  }
+
   knows(position: number): boolean {
     return this.unfinished.has(position) || this.#finished.has(position);
   }
@@ -137,6 +142,15 @@ export class ConsumerModel {
       timesMs: new Set(),
       datesMs: new Set(),
     });
+  }
+
+  /**
+   * Adds the job for an alarm that is raised when a webhook begins to cover it, even if it was finished before.
+   * The job is optional, because the same batch may have ended the alarm first.
+   */
+  addRaised(alarm: StoredMessage): void {
+    this.#finished.delete(alarm.position);
+    if (!this.unfinished.has(alarm.position)) this.add(alarm, alarm, true);
   }
 
   /** Records the jobs' timestamps and dates at the end of a batch, because the batch may have corrected the clock. */
