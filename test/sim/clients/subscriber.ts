@@ -178,15 +178,21 @@ export class SimSubscriber {
     const gap = `a gap from ${after} to ${resumedAt}`;
     world.tell(this.name, gap);
     world.check(resumedAt > after, () => `${this.name} is told of ${gap}`);
-    world.check(mayTrim(profile), () => `${this.name} is told of ${gap}, and nothing has to go`);
+    // If the index was damaged too, the node does not know which topics its lost messages belonged to (docs/storage/damage.md).
+    const unknownThrough = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] });
+    const isOfAnyTopic = unknownThrough >= resumedAt;
+    // Without retention, a repair lacks only the messages of deleted topics, which the other members have erased.
+    const lastLost = isOfAnyTopic ? ledger.at(unknownThrough) : undefined;
+    world.check(
+      mayTrim(profile) || (lastLost !== undefined && ledger.isDeleted(lastLost.topicId)),
+      () => `${this.name} is told of ${gap}, and nothing has to go`,
+    );
     const ofIts = ledger.facts.slice(after).filter(({ topic }) => this.#filters.matches(topic));
     const ids = new Set(ofIts.map(({ topicId }) => topicId));
     for (const id of ids) {
       const floor = store.trimmedThrough({ ids: [id] });
       this.#floors.set(id, Math.max(floor, this.#floors.get(id) ?? 0));
     }
-    // If the index was damaged too, the node does not know which topics its lost messages belonged to (docs/storage/damage.md).
-    const isOfAnyTopic = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] }) >= resumedAt;
     world.check(
       isOfAnyTopic ||
         [...ids].some(
