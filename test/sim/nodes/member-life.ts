@@ -24,9 +24,11 @@ import type { RetentionControl } from "../../../src/services/retention/control.t
 import type { Command } from "../../../src/state-machine/command.ts";
 import type { MemberStore } from "../../../src/store/member-store.ts";
 import type { ReadPage } from "../../../src/store/message-store.ts";
+import { UNKNOWN_TOPIC } from "../../../src/store/repairs.ts";
 import { seededRandom } from "../../support/seeded-random.ts";
 import { changeAt } from "../checkers/history.ts";
 import { hasSmallBacklogs, isAlone, retentionSettingsOf } from "../profile.ts";
+import { watchEmptyTopics } from "../retention/empty-topic-observer.ts";
 import { watchEvictions } from "../retention/eviction-observer.ts";
 import { RemovalObserver } from "../retention/removal-observer.ts";
 import type { Scope } from "../world/event-queue.ts";
@@ -97,6 +99,7 @@ export class MemberLife implements Life {
     host.setting.history.proposals.watch(this.raft);
     watchEffects(host.setting, this, serving);
     watchEvictions(host.setting, this, serving);
+    watchEmptyTopics(host.setting, this, serving);
     this.#mqtt = createSimEdge({
       broker: this.broker,
       authenticator: createSimAuthenticator(host, this.broker),
@@ -169,7 +172,7 @@ export class MemberLife implements Life {
     const { store, replica } = this;
     const noted = <Page extends ReadPage | null>(page: Page): Page => {
       if (page === null || page.trimmedThrough === 0) return page;
-      for (const { id } of replica.machine.topics.all())
+      for (const id of [UNKNOWN_TOPIC, ...Array.from(replica.machine.topics.all(), (topic) => topic.id)])
         this.shownFloors.set(id, store.trimmedThrough({ ids: [id] }));
       return page;
     };

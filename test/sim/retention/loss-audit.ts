@@ -1,15 +1,16 @@
 /**
- * Checks that a committed message disappears from a member only for a documented reason. There are four:
+ * Checks that a committed message disappears from a member only for a documented reason. There are five:
  *
  * - The member's own retention was allowed to remove it (see removal-rules.ts).
  * - The member installed a snapshot from another member that was allowed to remove it.
  * - Its topic was idle, and was evicted (see eviction-audit.ts).
  * - Its topic was deleted, or it was damaged beyond repair (see ../checkers/inspect.ts).
+ * - Its topic was empty on the other members, and this one did not respond while half of `--max-topics` was in use.
  *
- * The cleanup of empty topics is not a valid reason, because a topic counts as empty only when no member has its
- * messages.
+ * Otherwise the cleanup of empty topics is not a valid reason, because a topic counts as empty only when no member has
+ * its messages.
  */
-import type { Envelope } from "../../../src/state-machine/command.ts";
+import type { EmptyTopic, Envelope } from "../../../src/state-machine/command.ts";
 import type { Applied } from "../../../src/state-machine/effects.ts";
 import type { World } from "../world/world.ts";
 import { spaceLimit } from "./default-limits.ts";
@@ -43,6 +44,8 @@ export class LossAudit {
   readonly #snapshots = new Map<number, Removals>();
   /** By member, the newest position at the time when it joined. */
   readonly #members: Map<string, number>;
+  /** The members whose response a leader did not need to remove a topic. The keys are from `keyOf`. */
+  readonly #passedOver = new Set<string>();
 
   constructor(world: World, founders: readonly string[], topicsMax: number) {
     this.#world = world;
@@ -66,6 +69,11 @@ export class LossAudit {
 
   memberRemoved(node: string): void {
     this.#members.delete(node);
+  }
+
+  /** Records that a leader may remove an empty topic although `node` has not responded. */
+  passedOver(node: string, { id, newestPosition }: EmptyTopic): void {
+    this.#passedOver.add(keyOf(node, id, newestPosition));
   }
 
   messageFileDamaged(node: string): void {
@@ -152,6 +160,7 @@ export class LossAudit {
       ({ floors }) => (floors.get(topicId) ?? 0) >= newest.position,
     );
     for (const [node, joinedAt] of this.#members) {
+      if (this.#passedOver.has(keyOf(node, topicId, newest.position))) continue;
       const disk = removalsOf(this.#disks, node);
       // A repair cannot restore a damaged message that retention has removed on the other members.
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
@@ -164,6 +173,11 @@ export class LossAudit {
       );
     }
   }
+}
+
+/** Identifies a member's copy of a topic, for as long as the topic gets no further message. */
+function keyOf(node: string, topicId: number, newestPosition: number): string {
+  return `${node} ${topicId} ${newestPosition}`;
 }
 
 function removalsOf<Key>(all: Map<Key, Removals>, key: Key): Removals {
