@@ -12,6 +12,8 @@ import type { Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
 import type { Mover } from "../order/mover.ts";
 import { publishOf, type Writer } from "../order/writer.ts";
+import { topicsMaxOf } from "../profile.ts";
+import { JOBS as JOB_TOPICS } from "../retention/job-topics.ts";
 import { breakClock } from "../time/bad-clock.ts";
 import type { Chance } from "../world/chance.ts";
 import { wrongClock } from "../world/sim-clock.ts";
@@ -27,6 +29,8 @@ const SOON_MS = 3_000;
 /** The ticks within which a partitioned process must disconnect its clients: 30 heartbeats of five ticks each, plus a margin. */
 const SENT_AWAY_TICKS = 5 * 36;
 const RETRY_MS = 100;
+/** The share of `--max-topics` that the jobs' protected topics may take, so that the other clients' topics still fit. */
+const PROTECTED_SHARE_MAX = 1 / 4;
 
 export interface Cast {
   readonly movers: readonly Mover[];
@@ -49,6 +53,7 @@ export class Lulls {
     const { world, profile, strokes, history } = this.#setting;
     if (profile.lulls.count === 0 || world.violation !== null) return;
     await this.#allServe();
+    await this.#deleteProtectedJobs();
     for (let number = 1; number <= profile.lulls.count && world.violation === null; number += 1) {
       const luck = strokes.next("q");
       if (luck !== null) await this.#lull(`q${number}`, luck);
@@ -58,6 +63,23 @@ export class Lulls {
     const patienceMs = SLEEP_MS_MAX + RECOVERY_MS;
     if (!(await world.runUntil(world.nowMs + patienceMs, () => lacks() === null)))
       world.fail(`served: not within ${patienceMs} ms: ${lacks()}`);
+  }
+
+  /**
+   * Deletes the jobs' topics that cannot be evicted, if they are many, as after a retention rule for `#`. The idle
+   * periods need new topics, which a node rightly refuses while protected ones fill `--max-topics`.
+   */
+  async #deleteProtectedJobs(): Promise<void> {
+    const { world, history, profile } = this.#setting;
+    const kept = [...history.machine.topics.all()].filter(
+      (topic) => topic.name.startsWith(JOB_TOPICS) && history.machine.evictableAmong([topic]).length === 0,
+    );
+    if (kept.length <= PROTECTED_SHARE_MAX * topicsMaxOf(profile)) return;
+    for (const { name } of kept) {
+      const [life] = this.#serving();
+      if (life === undefined || world.violation !== null) return;
+      await this.#commits(life, { kind: "delete-topic", topic: name }, RECOVERY_MS);
+    }
   }
 
   async #lull(name: string, luck: Chance): Promise<void> {
@@ -202,6 +224,9 @@ export class Lulls {
     const submit = (): void =>
       life.submit(command, (result) => {
         isDone = result.kind !== "failed" || (result.code === "outcome_unknown" && command.kind !== "tick");
+        // An empty topic may be removed automatically just before its deletion.
+        isDone ||=
+          command.kind === "delete-topic" && result.kind === "failed" && result.code === "topic_not_found";
         if (isDone) return;
         world.tell("lull", `${command.kind} at ${life.id}: ${JSON.stringify(result)}`);
         world.after(RETRY_MS, submit, life.scope);
