@@ -498,7 +498,9 @@ export class MqttPublisher implements PublishWindowOwner {
       if (this.#isCommitted(message)) return RECEIVED;
       if (!this.#shouldResend(fault.code)) return this.#drop(message, fault);
     }
-    if (isRecoverable(fault.code)) this.#ending ??= fault;
+    // An overloaded node still commits, and may be full of this client's own publishes. Without their acknowledgements,
+    // the client would resend the same burst, and be rejected at the same message each time.
+    if (isRecoverable(fault.code) || fault.code === "overloaded") this.#ending ??= fault;
     else this.#client.fail(fault.code, fault.detail);
     return "refused";
   }

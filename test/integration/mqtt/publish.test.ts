@@ -18,6 +18,7 @@ class UndecidedBroker extends FakeBroker {
   }
 }
 
+const PINGREQ = Buffer.from([0xc0, 0]);
 const PUBLISHED: CommandResult = {
   kind: "published",
   topic: "a",
@@ -129,6 +130,33 @@ describe("a QoS 1 publish", () => {
     await other.expect("40 02 00 01");
     await other.expectClosed();
     await undecided.close();
+  });
+
+  it("that awaits its commit is acknowledged before an overloaded node closes the connection", async () => {
+    const commit = server.broker.holdCommits();
+    client.send(publishPacket("a", "x", 1));
+    await until(() => server.broker.publishes.length === 1);
+    server.broker.refusal = "overloaded";
+    client.send(Buffer.concat([publishPacket("a", "y", 2), PINGREQ]));
+    await client.expect("d0 00");
+    // The queue has capacity again, but a later message must not overtake the rejected one.
+    server.broker.refusal = null;
+    client.send(Buffer.concat([publishPacket("a", "z", 3), PINGREQ]));
+    await client.expect("d0 00");
+    commit();
+    await client.expect("40 02 00 01");
+    await client.expectClosed();
+    expect(published().map(({ payload }) => payload)).toEqual(["x"]);
+  });
+
+  it("that awaits its commit does not keep the client on a node without a leader", async () => {
+    const commit = server.broker.holdCommits();
+    client.send(publishPacket("a", "x", 1));
+    await until(() => server.broker.publishes.length === 1);
+    server.broker.refusal = "no_leader";
+    client.send(publishPacket("a", "y", 2));
+    await client.expectClosed();
+    commit();
   });
 });
 
