@@ -7,6 +7,19 @@ import type { Site } from "./site.ts";
 import { type Feature, RETRY_MS, Stage } from "./stage.ts";
 import { Throttle } from "./throttle.ts";
 
+/** The factors by which a light load lengthens the workloads' pauses. */
+const LIGHT_STRETCH = { awaited: 1, usual: 4, slow: 16 } as const;
+
+interface LoadOptions {
+  /** Whether the run checks resource usage for growth. */
+  readonly isLong?: boolean;
+  /**
+   * Whether a workload runs at its full pace only while `expectWork` waits for it. On two cores, all workloads at their
+   * full pace leave a restarting node little CPU, and the throttle then prolongs each wait up to eightfold.
+   */
+  readonly isLight?: boolean;
+}
+
 export class FeatureLoad {
   /** Whether the workloads are running. */
   goesOn = false;
@@ -15,16 +28,22 @@ export class FeatureLoad {
   readonly #campaign: Campaign;
   readonly #random: () => number;
   readonly #isLong: boolean;
+  readonly #isLight: boolean;
   readonly #workloads: { readonly name: string; readonly stage: Stage; readonly feature: Feature }[] = [];
   #checked: Promise<void>[] = [];
   #recoveryMsMax = 0;
 
-  /** `isLong` says whether the run checks resource usage for growth. */
-  constructor(site: Site, campaign: Campaign, random: () => number, isLong = false) {
+  constructor(
+    site: Site,
+    campaign: Campaign,
+    random: () => number,
+    { isLong = false, isLight = false }: LoadOptions,
+  ) {
     this.#site = site;
     this.#campaign = campaign;
     this.#random = random;
     this.#isLong = isLong;
+    this.#isLight = isLight;
   }
 
   /** Creates a user with this name, and the stage through which it acts. */
@@ -39,6 +58,7 @@ export class FeatureLoad {
     const workloads = features.flatMap((feature) => Object.entries(WORKLOADS[feature]));
     for (const [name, begin] of workloads.toSorted(([one], [other]) => one.localeCompare(other))) {
       const stage = await this.stageFor(name);
+      if (this.#isLight) stage.stretch = LIGHT_STRETCH.usual;
       this.#workloads.push({ name, stage, feature: await begin(stage) });
     }
   }
@@ -57,9 +77,29 @@ export class FeatureLoad {
     const before = new Map(this.#counts("work"));
     const idle = (): string[] =>
       this.#counts("work").flatMap(([name, count]) => (count < (before.get(name) ?? 0) + 2 ? [name] : []));
-    if (!(await waitUntil(() => idle().length === 0, PATIENCE_MS, RETRY_MS)))
+    const haveAllWorked = (): boolean => {
+      const counters = idle();
+      this.#setPace((name) => (counters.some((one) => one.startsWith(`${name}: `)) ? "awaited" : "usual"));
+      return counters.length === 0;
+    };
+    if (!(await waitUntil(haveAllWorked, PATIENCE_MS, RETRY_MS)))
       throw new Error(`no work for ${PATIENCE_MS} ms without a fault: ${idle().join("; ")}`);
     this.#recoveryMsMax = Math.max(this.#recoveryMsMax, performance.now() - sinceMs);
+  }
+
+  /** Slows a light load down further while `step` runs. */
+  async slowlyDuring<Result>(step: () => Promise<Result>): Promise<Result> {
+    this.#setPace(() => "slow");
+    try {
+      return await step();
+    } finally {
+      this.#setPace(() => "usual");
+    }
+  }
+
+  #setPace(paceOf: (workload: string) => keyof typeof LIGHT_STRETCH): void {
+    if (this.#isLight)
+      for (const { name, stage } of this.#workloads) stage.stretch = LIGHT_STRETCH[paceOf(name)];
   }
 
   /** Stops the workloads, and makes their final checks. All nodes have to be running. */

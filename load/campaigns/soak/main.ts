@@ -62,7 +62,7 @@ class Soak {
     this.#site = site;
     this.#plan = plan;
     this.#random = seededRandom(plan.seed);
-    this.load = new FeatureLoad(site, this.campaign, seededRandom(plan.seed + 1), plan.isLong);
+    this.load = new FeatureLoad(site, this.campaign, seededRandom(plan.seed + 1), { isLong: plan.isLong });
     const { report, log } = this.campaign;
     this.#faults = new Faults({
       site,

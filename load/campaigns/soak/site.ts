@@ -46,11 +46,13 @@ interface SiteOptions {
   readonly edges?: number;
   /** Whether the links have no proxies. They then cannot be cut, but do not depend on this process having time for them. */
   readonly isDirect?: boolean;
+  /** The flags of the two members that have worker processes. */
+  readonly workerFlags?: readonly string[];
 }
 
 export async function startSite(
   directory: string,
-  { program, edges = 1, isDirect = false }: SiteOptions = {},
+  { program, edges = 1, isDirect = false, workerFlags = WORKER_FLAGS }: SiteOptions = {},
 ): Promise<Site> {
   const loopback = LoopbackTestbed.withSecret(directory);
   let account: Account | undefined;
@@ -62,7 +64,7 @@ export async function startSite(
         return account;
       },
     };
-    const workers = id === LASTING_NODE || (id >= EDGE && id < EDGE + edges) ? [] : WORKER_FLAGS;
+    const workers = id === LASTING_NODE || (id >= EDGE && id < EDGE + edges) ? [] : workerFlags;
     return { ...plain, ...(program && { program }), http, flags: [...plain.flags, ...workers] };
   };
   const testbed = new ProxyNetwork({ place });

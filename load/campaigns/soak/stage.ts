@@ -70,6 +70,8 @@ export class Stage implements StageOptions {
   readonly throttle: Throttle;
   /** Whether the load is running. */
   goesOn = false;
+  /** Multiplies the workload's pauses in place of the throttle. Lowering it also shortens the pauses that have begun. */
+  stretch: number | null = null;
   /** Functions that stop the feature's own processes before the directory is removed. */
   readonly cleanUps: (() => Promise<unknown>)[] = [];
   readonly #tasks: (() => Promise<void>)[] = [];
@@ -139,9 +141,11 @@ export class Stage implements StageOptions {
 
   /** Waits this long (longer while throttled), or until the load ends or `isOver` says so. */
   async rest(unthrottledMs: number, isOver = (): boolean => false): Promise<void> {
-    const ms = unthrottledMs * this.throttle.stretch;
+    const stretch = this.stretch ?? this.throttle.stretch;
+    const [ms, sinceMs] = [unthrottledMs * stretch, performance.now()];
+    const isDue = (): boolean => performance.now() - sinceMs >= unthrottledMs * (this.stretch ?? stretch);
     if (ms <= RETRY_MS) await delay(ms);
-    else await waitUntil(() => !this.goesOn || isOver(), ms, Math.min(ms, RETRY_MS * this.throttle.stretch));
+    else await waitUntil(() => !this.goesOn || isOver() || isDue(), ms, Math.min(ms, RETRY_MS * stretch));
   }
 
   get #giveUpMs(): number {

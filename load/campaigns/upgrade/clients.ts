@@ -112,9 +112,10 @@ export interface PublisherPlan {
   readonly topics: readonly string[];
   readonly retain: boolean;
   readonly report: Report;
+  /** Resolves when the next message is due. */
+  readonly pause: () => Promise<void>;
 }
 
-const PAUSE_MS = 100;
 const WINDOW = 5;
 /** One in this many requests is repeated at another node, although it succeeded. */
 const REPEATED_EACH = 8;
@@ -144,7 +145,7 @@ export async function mqttPublisher(
   nodes: readonly ClusterNode[],
   doors: Doors,
   { name, level, qos }: { readonly name: string; readonly level: Level; readonly qos: 1 | 2 },
-  { book, topics, retain, report }: PublisherPlan,
+  { book, topics, retain, report, pause }: PublisherPlan,
 ): Promise<Publisher> {
   const attemptOf = ({ payload }: Outbound): Attempt => book.attempt(keyInPayload(payload)) as Attempt;
   const onDone = (sent: Outbound, reason: number): void => {
@@ -158,7 +159,7 @@ export async function mqttPublisher(
   };
   const session = await openSession(nodes, doors, { name, level, report, onLost, events: { onDone } });
   const run: Publisher["run"] = async (goesOn) => {
-    for (let sequence = 0; goesOn(); await delay(PAUSE_MS)) {
+    for (let sequence = 0; goesOn(); await pause()) {
       if (session.client === undefined || session.store.outboundCount >= WINDOW) continue;
       const { topic, key } = book.invoke(name, sequence, topics[sequence % topics.length] ?? "", { qos });
       session.client.publish(topic, payloadOf(key, sequence++), qos, retain);
@@ -180,7 +181,7 @@ export async function mqttPublisher(
 export function httpPublisher(
   client: FailoverClient,
   repeater: FailoverClient,
-  { book, topics, retain, report }: PublisherPlan,
+  { book, topics, retain, report, pause }: PublisherPlan,
 ): Publisher {
   const post = async (through: FailoverClient, { key, sequence, topic }: Attempt): Promise<HistoryRecord> => {
     const headers = { "content-type": "application/json", "idempotency-key": key };
@@ -207,7 +208,7 @@ export function httpPublisher(
             );
           repeater.moveOn();
         }
-        await delay(PAUSE_MS);
+        await pause();
       }
     },
   };

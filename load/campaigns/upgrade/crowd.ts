@@ -5,7 +5,7 @@
 
 import type { Cluster } from "../../lib/cluster.ts";
 import type { ClusterNode } from "../../lib/cluster-node.ts";
-import { waitUntil } from "../../lib/support.ts";
+import { delay, waitUntil } from "../../lib/support.ts";
 import { type Campaign, messageOf, type Report, until, waitForMore } from "../harness/campaign.ts";
 import type { StoredTopics } from "../harness/checker.ts";
 import { Audit } from "../harness/deliveries.ts";
@@ -73,6 +73,8 @@ const SESSIONS = [
 const ACK_DELAY_MS = 10;
 /** A will delay that is much longer than a round. The client always reconnects in time, so such a will must never be published. */
 const NEVER_SECONDS = 3_600;
+/** A publisher's pause between two messages, at the full pace and at the slow one. */
+const PAUSE_MS = { full: 100, slow: 1_500 } as const;
 const PROGRESS_TIMEOUT_MS = 120_000;
 const CATCH_UP_TIMEOUT_MS = 60_000;
 
@@ -91,6 +93,7 @@ export class Crowd {
   readonly #campaign: Campaign;
   #load: Promise<void>[] = [];
   #isLoaded = false;
+  #isSlow = false;
   #isOver = false;
 
   constructor(cluster: Cluster, campaign: Campaign) {
@@ -101,6 +104,21 @@ export class Crowd {
   readonly #report: Report = (kind, detail) => {
     if (!this.#isOver) this.#campaign.report(kind, detail);
   };
+
+  readonly #pause = async (): Promise<void> => {
+    await delay(PAUSE_MS.full);
+    await waitUntil(() => !this.#isSlow, PAUSE_MS.slow - PAUSE_MS.full, PAUSE_MS.full);
+  };
+
+  /** Publishes slowly while `step` runs. At the full pace, the crowd would take most of the CPU from that step. */
+  async slowlyDuring<Result>(step: () => Promise<Result>): Promise<Result> {
+    this.#isSlow = true;
+    try {
+      return await step();
+    } finally {
+      this.#isSlow = false;
+    }
+  }
 
   /** Returns all edges and members, rotated to begin at index `first`, so that each client starts at a different node. */
   #nodesFrom(first: number): readonly ClusterNode[] {
@@ -137,7 +155,7 @@ export class Crowd {
     await stage.grant("@anonymous", ["read", "write"], FILTER);
     const { book, doors } = this;
     const report = this.#report;
-    const plan = { book, topics: TOPICS, retain: false, report };
+    const plan = { book, topics: TOPICS, retain: false, report, pause: this.#pause };
     for (const [at, session] of SESSIONS.entries()) {
       const name = `mqtt${session.level}-qos${session.qos}`;
       const audit = new Audit(book, `session-${name}`, session.qos, report);

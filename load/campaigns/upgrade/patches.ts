@@ -27,18 +27,19 @@ export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
     );
     assert.equal(first.status, 200, first.body);
   }
-  const taken = await Promise.all(
-    all.flatMap(({ id, http }) =>
+  const taken: string[] = [];
+  // Flood one process at a time. A flood of all at once can delay other clients beyond their timeouts on a busy machine.
+  for (const { id, http } of all)
+    await Promise.all(
       Array.from({ length: PATCHES }, async (_, nth) => {
         const field = `${id}-${nth}`;
         const { status, body } = await askOnce(http, ...patching(topic, JSON.stringify({ [field]: 1 })));
         assert(status === 200 || status === 503, `a patch got ${status} ${body} at node ${id}`);
-        return status === 200 ? [field] : [];
+        if (status === 200) taken.push(field);
       }),
-    ),
-  );
+    );
   for (const node of all) {
     const { text: _, ...fields } = JSON.parse((await readValue(askAt(node), topic)).payload);
-    assert.deepEqual(Object.keys(fields).sort(), taken.flat().sort(), `node ${node.id} has other patches`);
+    assert.deepEqual(Object.keys(fields).sort(), taken.toSorted(), `node ${node.id} has other patches`);
   }
 }

@@ -88,6 +88,9 @@ interface RoundOptions {
 /** How long the cluster runs the new build before a rollback. Without `--max-cluster-version`, it would adopt the new version in this time. */
 const TRIAL_MS = 15_000;
 
+/** One worker process is enough, because the workers of a member always have its build. Each takes seconds to start. */
+const WORKER_FLAGS = ["--workers", "1"];
+
 /** An id that no member or edge has. */
 const NEWCOMER = 9;
 /** The number of messages that each client has to handle between two steps. */
@@ -107,7 +110,7 @@ class Round extends Campaign {
     this.#cluster = site.cluster;
     this.#random = seededRandom(options.seed);
     this.crowd = new Crowd(site.cluster, this);
-    this.load = new FeatureLoad(site, this, seededRandom(options.seed + 1));
+    this.load = new FeatureLoad(site, this, seededRandom(options.seed + 1), { isLight: true });
   }
 
   async upgrade(): Promise<void> {
@@ -116,9 +119,12 @@ class Round extends Campaign {
     const oldVersion = await clusterVersionOf(from);
     const raisesVersion = oldVersion !== (await clusterVersionOf(to));
     await this.load.prepare(features);
-    await this.crowd.begin(await this.load.stageFor("upgrade"));
+    const stage = await this.load.stageFor("upgrade");
     this.load.start();
-    await Promise.all([this.load.expectWork(), this.crowd.waitForProgress(BETWEEN)]);
+    await this.load.expectWork();
+    // The crowd begins only now, because the first steps of all workloads at once can overload a busy machine.
+    await this.crowd.begin(stage);
+    await this.crowd.waitForProgress(BETWEEN);
     this.log("every feature works on the older build");
     if (variant.rollsBack)
       await this.#upgradeAndRollBack(raisesVersion ? ["--max-cluster-version", oldVersion] : []);
@@ -142,7 +148,7 @@ class Round extends Campaign {
         );
     }
     if (variant.edges === "last") {
-      await this.load.expectWork();
+      await this.#expectWork();
       await this.#replaceLastEdges(raisesVersion);
     }
     const behaviour = raisesVersion ? await adoptedBehaviour(this.#cluster.nodes) : oldVersion;
@@ -162,12 +168,17 @@ class Round extends Campaign {
     const outcomes = [await this.#goBack(await this.#cluster.follower()), await this.#admitOlder()];
     if (!raisesVersion && outcomes.some((outcome) => outcome !== WORKS))
       this.report("wrong_answer", "the older build does not start, though the cluster version is the same");
-    await this.load.expectWork();
+    await this.#expectWork();
+  }
+
+  #expectWork(): Promise<void> {
+    return this.crowd.slowlyDuring(() => this.load.expectWork());
   }
 
   /** Checks that every feature works on the present mix of builds. */
   async #useFeatures(): Promise<void> {
-    await Promise.all([this.load.expectWork(), patchAtAll(this.#cluster)]);
+    await this.#quietly(() => patchAtAll(this.#cluster));
+    await this.#expectWork();
     this.log("every feature works");
   }
 
@@ -187,7 +198,7 @@ class Round extends Campaign {
       // After a kill, the old build has to replay the log that the new one wrote.
       await this.#restart(node, node === nodes[0]);
     }
-    await this.load.expectWork();
+    await this.#expectWork();
     this.log("all nodes ran the new build, and are back on the old one");
   }
 
@@ -251,8 +262,13 @@ class Round extends Campaign {
     await (isKilled ? node.kill() : stopCleanly(node, this.report));
   }
 
+  /** Slows all clients down during a step that needs much CPU time, such as a node's start, so that it ends sooner. */
+  #quietly<Result>(step: () => Promise<Result>): Promise<Result> {
+    return this.crowd.slowlyDuring(() => this.load.slowlyDuring(step));
+  }
+
   async #begin(node: ClusterNode): Promise<void> {
-    await node.start();
+    await this.#quietly(() => node.start());
     await waitUntilReady([node]);
     this.crowd.doors.open(node.id);
   }
@@ -262,7 +278,7 @@ class Round extends Campaign {
     const { from, to } = this.#options;
     await this.#end(node, false);
     node.useBuild(from);
-    const outcome = await outcomeOf(node);
+    const outcome = await this.#quietly(() => outcomeOf(node));
     this.log(`the older build on the directory of node ${node.id} ${outcome}`);
     if (node.running) await this.crowd.waitForProgress(BETWEEN);
     await node.kill();
@@ -277,7 +293,7 @@ class Round extends Campaign {
     // The site gives every new node the older build.
     const place = await this.#cluster.testbed.place(NEWCOMER);
     const newcomer = new ClusterNode(NEWCOMER, place, ["--join", `http://${http.host}:${http.port}`]);
-    const outcome = await outcomeOf(newcomer);
+    const outcome = await this.#quietly(() => outcomeOf(newcomer));
     this.log(`the older build as a newcomer ${outcome}`);
     await newcomer.kill();
     const path = `/cluster/members/${NEWCOMER}`;
@@ -292,7 +308,12 @@ class Round extends Campaign {
 export async function runRound(options: RoundOptions): Promise<Campaign> {
   // With two edges, the upgrade has to keep waiting after the first of them is replaced.
   const edges = options.variant.edges === "last" ? 2 : 1;
-  const site = await startSite(options.directory, { program: options.from, edges, isDirect: true });
+  const site = await startSite(options.directory, {
+    program: options.from,
+    edges,
+    isDirect: true,
+    workerFlags: WORKER_FLAGS,
+  });
   const round = new Round(options, site);
   await round.step(() => round.upgrade());
   const { book, doors, pauseMs } = round.crowd;

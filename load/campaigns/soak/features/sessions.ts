@@ -3,15 +3,15 @@ import { Crew } from "../../harness/crew.ts";
 import type { Feature, Stage } from "../stage.ts";
 
 export async function begin(stage: Stage): Promise<Feature> {
-  const { site, random, report, login, anyNode } = stage;
+  const { site, random, report, login, anyNode, stretch } = stage;
   const crew = new Crew({
     cluster: site.cluster,
     random,
     report,
     login,
     anyNode,
-    stretch: () => stage.throttle.stretch,
-    pauseMs: 700,
+    stretch: () => stretch ?? stage.throttle.stretch,
+    pauseMs: 700 * (stretch ?? 1),
     window: 3,
   });
   await crew.begin();
