@@ -95,6 +95,14 @@ export const GROUPS: readonly Mutant[] = [
     shows: /rule 2: .* may not read/,
   },
   {
+    name: "groups: a worker that has lost a permission is still assigned those messages",
+    rule: "a message goes to a worker that may read it",
+    nodes: 1,
+    conditions: oneGroup({ troubles: ["denials"] }),
+    edits: edit(`${SHARES}/audiences.ts`, 'permissions.mayRead(topic) ? "1" : "0"', '"1"'),
+    shows: /rules? [123]\b/,
+  },
+  {
     name: "groups: any reader gets the messages of named workers",
     rule: "an operator can name a group's workers",
     nodes: 1,

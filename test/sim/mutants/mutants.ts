@@ -511,14 +511,6 @@ const ACCESS: readonly Mutant[] = [
     shows: /without the right/,
   },
   {
-    name: "access: a member that lost the right keeps its share",
-    rule: "docs/security/access.md: a revocation ends the subscriptions that it forbids",
-    nodes: 3,
-    edits: edit(`${MACHINE}/sessions/rules/subscription-commands.ts`, "change.toggleShare(it);", ";"),
-    conditions: USERS,
-    shows: /without the right|of its share/,
-  },
-  {
     name: "access: a publish is not checked where it is applied",
     rule: "ARCHITECTURE: the machine checks a right again if the rules have changed",
     nodes: 3,
