@@ -42,7 +42,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: NOT_OUTLIVED,
     nodes: 3,
     conditions: withTabs({ strokeMs: 400, submit: TIGHT_SUBMITTER }),
-    edits: edit(SERVICE, 'if (result.kind === "failed") this.#retry(hold, RETRY_MS);', ""),
+    edits: edit(SERVICE, 'if (result.kind === "failed") this.#retry(hold, RETRY_MS);', "if (false) {}"),
     shows: /outlives its connection/,
   },
   {
