@@ -23,11 +23,6 @@ const FIT = {
   min: Math.floor(BUDGET_BYTES / (1.5 * NOISE_BYTES)),
   max: Math.ceil(BUDGET_BYTES / NOISE_BYTES) + 2,
 };
-/**
- * The most messages that eviction may leave. The store estimates what remains of a compressed block from its
- * positions, so under an uneven load it errs in either direction.
- */
-const KEPT_MAX = Math.ceil((1.25 * BUDGET_BYTES) / NOISE_BYTES);
 /** An audit topic that is written only once. Its message soon becomes so old that only the rule keeps it from being evicted. */
 const FIRST = "retention/audit/first";
 const POSITION = "retention/1/position";
@@ -118,7 +113,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   });
   const fleet = [
     [POSITION, LAST, LAST],
-    [TELEMETRY, FIT.min, KEPT_MAX],
+    [TELEMETRY, FIT.min, FIT.max],
   ] as const;
   stage.repeat(400, async (number) => {
     for (const [topic, least] of fleet) {
