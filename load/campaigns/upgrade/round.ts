@@ -89,7 +89,7 @@ interface RoundOptions {
 const TRIAL_MS = 15_000;
 
 /** One worker process is enough, because the workers of a member always have its build. Each takes seconds to start. */
-const WORKER_FLAGS = ["--workers", "1"];
+const ONE_WORKER = ["--workers", "1"];
 
 /** An id that no member or edge has. */
 const NEWCOMER = 9;
@@ -312,7 +312,7 @@ export async function runRound(options: RoundOptions): Promise<Campaign> {
     program: options.from,
     edges,
     isDirect: true,
-    workerFlags: WORKER_FLAGS,
+    workerFlags: ONE_WORKER,
   });
   const round = new Round(options, site);
   await round.step(() => round.upgrade());

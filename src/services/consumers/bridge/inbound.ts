@@ -144,7 +144,10 @@ export class Inbound {
     this.#controlFlow();
   }
 
-  /** Submits the waiting commands until the write queue is full, and tries the rest again later. */
+  /**
+   * Submits the commands of the received messages, oldest first. If the node's write queue refuses one, a timer
+   * continues from that command, so that no later message overtakes it.
+   */
   #submitInOrder(): void {
     for (const [waiting, command] of this.#unsubmitted) {
       const isLeftToNextConnection = this.#cancelNoCapacity !== null && waiting.onceTo === null;
