@@ -367,12 +367,17 @@ export class SegmentRepairs implements Repairs {
       isCompressed,
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isCompressed: boolean },
   ): Promise<void> {
-    const { writer, catalog, compressionSizes } = this.#parts;
+    const { writer, catalog, table, compressionSizes } = this.#parts;
     // The last argument tells the compressor up to which position it may discard each topic's messages.
     // Always answer 0, so that it discards nothing. File damage can make an existing topic look deleted, and
     // the repair must not drop that topic's messages.
     const compressor = isCompressed
-      ? new SegmentCompressor(copy, compressionSizes, catalog.scheduler, () => 0)
+      ? new SegmentCompressor(
+          copy,
+          { compressionSizes, budgets: table.topicsByBudget() },
+          catalog.scheduler,
+          () => 0,
+        )
       : null;
     const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {
       if (writer.isClosed) throw storeClosed();

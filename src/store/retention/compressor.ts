@@ -47,6 +47,16 @@ export interface CompressionSizes {
   readonly pieceBytes: number;
 }
 
+/** Determines which messages are compressed together. */
+export interface CompressedLayout {
+  readonly compressionSizes: CompressionSizes;
+  /**
+   * The topic ids of each budget. A piece never mixes a budget's topics with others, because its size is divided
+   * among its topics by their uncompressed bytes. A budget would otherwise pay for its neighbours, or they for it.
+   */
+  readonly budgets: readonly Uint32Array[];
+}
+
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
  * Messages are collected into a group, which is then sorted by topic and compressed in chunks. A group ends
@@ -126,6 +136,8 @@ export async function isWorthCompressing(segment: SealedSegment, handle: Segment
 export class SegmentCompressor {
   readonly #copy: Copy;
   readonly #sizes: CompressionSizes;
+  /** The index of each topic's budget in `CompressedLayout.budgets`, by topic id. */
+  readonly #budgetOf = new Map<number, number>();
   readonly #scheduler: Scheduler;
   readonly #floorOf: (topicId: number) => number;
   readonly #edit: Edit | undefined;
@@ -139,14 +151,16 @@ export class SegmentCompressor {
    */
   constructor(
     copy: Copy,
-    sizes: CompressionSizes,
+    layout: CompressedLayout,
     scheduler: Scheduler,
     floorOf: (topicId: number) => number,
     edit?: Edit,
   ) {
     this.#edit = edit;
     this.#copy = copy;
-    this.#sizes = sizes;
+    this.#sizes = layout.compressionSizes;
+    for (const [budget, ids] of layout.budgets.entries())
+      for (const id of ids) this.#budgetOf.set(id, budget);
     this.#scheduler = scheduler;
     this.#floorOf = floorOf;
     this.#records = new RecordTable(copy.basePosition, 0, 0);
@@ -183,14 +197,26 @@ export class SegmentCompressor {
       at = this.#addTimes(byPosition, at);
       if (scheduler.isDue()) await scheduler.nextTurn();
     }
-    for (let rows = await records.byTopic(byPosition, scheduler); rows.length > 0;) {
-      const count = this.#rowsOfPiece(rows);
-      this.#addPiece(rows.subarray(0, count));
-      rows = rows.subarray(count);
-      if (scheduler.isDue()) await scheduler.nextTurn();
+    for (let rows of await this.#splitByBudget(await records.byTopic(byPosition, scheduler))) {
+      while (rows.length > 0) {
+        const count = this.#rowsOfPiece(rows);
+        this.#addPiece(rows.subarray(0, count));
+        rows = rows.subarray(count);
+        if (scheduler.isDue()) await scheduler.nextTurn();
+      }
     }
     records.clear();
     this.#topicIds = new Set();
+  }
+
+  /** Splits rows into those of each budget and those without one, and keeps their order. */
+  async #splitByBudget(rows: Uint32Array): Promise<Uint32Array[]> {
+    if (this.#budgetOf.size === 0) return [rows];
+    const parts = new Map<number | undefined, number[]>();
+    await this.#scheduler.each(rows, (row) => {
+      parts.getOrInsertComputed(this.#budgetOf.get(this.#records.topicId(row)), () => []).push(row);
+    });
+    return Array.from(parts.values(), (part) => Uint32Array.from(part));
   }
 
   get #gatheredBytes(): number {

@@ -19,7 +19,7 @@ import {
   type StorePorts,
 } from "../messages/segments/segment-catalog.ts";
 import { SuspectSegments } from "../messages/segments/suspects.ts";
-import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.ts";
+import { type CompressedLayout, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.ts";
 import { type Copy, writeCopy } from "./copy.ts";
 import { visitTopics } from "./segment-usage.ts";
 
@@ -32,7 +32,7 @@ type FloorOf = (topicId: number) => number;
 
 type Source = Pick<SealedSegment, "kind" | "number" | "bytes">;
 
-export interface CopyJob extends MessageSegmentHeader {
+export interface CopyJob extends MessageSegmentHeader, CompressedLayout {
   readonly directory: string;
   readonly lastPosition: number;
   readonly segments: readonly Source[];
@@ -42,7 +42,6 @@ export interface CopyJob extends MessageSegmentHeader {
    * entirely.
    */
   readonly floors: Float64Array;
-  readonly compressionSizes: CompressionSizes;
   /**
    * If set, the copy erases the content of dead letters whose original message was in one of the `deleted`
    * topics. `topics` maps the ids of the dead-letter topics to their names. Requires `isCompressed`, because
@@ -95,9 +94,7 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
   const removed = new Map<number, Removed>();
   const edit = editOf(job, removed);
   const copied = await writeCopy(catalog, job, async (copy) => {
-    const compressor = job.isCompressed
-      ? new SegmentCompressor(copy, job.compressionSizes, scheduler, floorOf, edit)
-      : null;
+    const compressor = job.isCompressed ? new SegmentCompressor(copy, job, scheduler, floorOf, edit) : null;
     // When compressing, reuse one buffer for all reads, because the compressor keeps no reference to its
     // input.
     const reusableBuffer = compressor === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);

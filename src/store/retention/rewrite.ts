@@ -275,7 +275,8 @@ export class RewriteRound implements RewriteOutcome {
         throw new CopyCancelled();
     };
     const header = { number, basePosition, lastPosition, isCompressed };
-    const job = { ...header, directory: catalog.directory, segments, floors, compressionSizes, ...edits };
+    const layout = { compressionSizes, budgets: table.topicsByBudget() };
+    const job = { ...header, ...layout, directory: catalog.directory, segments, floors, ...edits };
     return copy(job, pace).catch((error: Error & { segment?: number }) => {
       const source = run.segments.find(({ number }) => number === error.segment);
       if (source !== undefined) catalog.suspects.note(source.number, error);

@@ -191,3 +191,23 @@ it("eviction drops whole files and rewrites none when all topics have the same r
   expect(store.held.dead).toBe(0);
   expect(store.bytes()).toBeGreaterThan(0.9 * bytesMax);
 });
+
+it("charges a budget for its own compressed bytes, however well its neighbours compress", async () => {
+  const { store, stream } = await started(2_000_000);
+  const rule = { filter: "noise/#", bytes: 60_000, whenFull: "drop" } as const;
+  const limits = policy({ topic: (id) => (id % 2 === 0 ? { ...FOREVER, rule } : FOREVER) });
+  const cipher = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16));
+  const publish = async () => {
+    for (let i = 0; i < 40; i += 1) {
+      const payload = i % 2 === 0 ? cipher.update(Buffer.alloc(1_000)) : Buffer.alloc(20_000);
+      store.append([stream.message(10 + i, { payload })]);
+    }
+    await store.sync();
+    await store.retain(limits);
+    await rewriteAll(store, undefined, { mayCompress: true });
+  };
+  for (let round = 0; round < 6; round += 1) await publish();
+  const { messages } = await readAll(store);
+  expect(messages.filter(({ topic }) => topic.id % 2 === 0).length).toBeOneOf([55, 56, 57, 58, 59]);
+  expect(messages.filter(({ topic }) => topic.id % 2 === 1)).toHaveLength(120);
+});

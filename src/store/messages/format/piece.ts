@@ -2,7 +2,8 @@
  * The file format of compressed messages.
  *
  * A long range of consecutive messages (a group) is sorted by topic and split into chunks called pieces. Each
- * piece is compressed separately. There are two kinds:
+ * piece is compressed separately. Topic ids ascend within a piece, but not always from one piece to the next.
+ * There are two kinds:
  * - `MESSAGE_PIECE` has the content `messages` below. Each `head` describes consecutive messages of one
  *   topic, and each `record` has the data of one message.
  * - `TIME_PIECE` has the content `times`, which maps timestamps to positions. These pieces come first in

@@ -8,7 +8,7 @@ import type { Scheduler } from "../../../../common/scheduler.ts";
 import type { TopicRef } from "../../../state-machine/message.ts";
 import type { TopicSelection } from "../../message-store.ts";
 import type { BacklogFloor } from "../format/trims.ts";
-import { ORDINARY, type RetentionAccount } from "./account.ts";
+import { isBudgeted, ORDINARY, type RetentionAccount } from "./account.ts";
 import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.ts";
 import { Qos0Runs, type TopicQos } from "./qos0-runs.ts";
 import type { RecentMessages } from "./recent-messages.ts";
@@ -173,6 +173,14 @@ export class TopicTable {
       floors[at++] = floor;
     }
     return floors;
+  }
+
+  /** Returns the ids of the topics that share each budget, the disk limit of a retention rule. */
+  topicsByBudget(): Uint32Array[] {
+    const ids = new Map<object, number[]>();
+    for (const { ref, account } of this.#states.values())
+      if (isBudgeted(account)) ids.getOrInsertComputed(account.rule, () => []).push(ref.id);
+    return Array.from(ids.values(), (some) => Uint32Array.from(some));
   }
 
   /**
