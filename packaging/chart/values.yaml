@@ -23,7 +23,7 @@ joinAs: {}
 autoReplace: true
 
 # The highest cluster version to adopt. Set it to the current version when you change the image, so that you can roll
-# back, and remove it afterwards. Releases 2.0 and 3.0 have version 12.
+# back, and remove it afterwards. Release 2.0 has version 12.
 maxClusterVersion: null
 
 # If true, a Job runs before each upgrade and rollback, and refuses a change that would cost the quorum. It needs a Role

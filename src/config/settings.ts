@@ -301,7 +301,7 @@ const cluster = {
     name: "max-cluster-version",
     kind: optional(clusterVersionLimit(12)),
     defaultValue: null,
-    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; releases 2.0 and 3.0 have version 12",
+    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 2.0 has version 12",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",

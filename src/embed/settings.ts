@@ -140,7 +140,7 @@ export interface BrokerSettings {
   readonly electionTimeout?: number | string | undefined;
   /**
    * The highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can
-   * roll back an upgrade; releases 2.0 and 3.0 have version 12.
+   * roll back an upgrade; release 2.0 has version 12.
    */
   readonly maxClusterVersion?: number | undefined;
   /**

@@ -13,7 +13,7 @@ import { FatalError } from "../base/errors.ts";
  * does not know yet which releases its members run.
  */
 export const FIRST_CLUSTER_VERSION = 1;
-export const NEWEST_CLUSTER_VERSION = 12;
+export const NEWEST_CLUSTER_VERSION = 13;
 export const OLDEST_SERVING_VERSION = 12;
 /** The format version of a batch of commands, unless its contents need a later one (`CommandRules.since`). */
 export const BASE_FORMAT_VERSION = 11;

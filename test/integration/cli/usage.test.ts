@@ -160,7 +160,7 @@ describe("help", () => {
 
   it("--version prints the release and the cluster version", async () => {
     const { code, stdout, stderr } = await runBuilt(["--version"]);
-    expect(String(stderr)).toBe("behaviour 12\n");
+    expect(String(stderr)).toBe("behaviour 13\n");
     expect(stdout.toString()).toMatch(/^\d+\.\d+\.\d+\n$/);
     expect(code).toBe(0);
   });
