@@ -5,8 +5,8 @@
  * - A cluster with old data adopts `OLDEST_SERVING_VERSION` once a majority of its voters supports that, and no
  *   member that responds lacks it. Waiting for all members would let one dead member stop the cluster. Later
  *   versions are left to cluster-version-upgrader.ts, which also waits for edges.
- * - A new or restored cluster needs all its members for its first start, and has no edges yet. It adopts the
- *   highest version that all members support, so that its first client finds every feature.
+ * - A new cluster, or one restored from such old data, needs all its members for its first start, and has no edges
+ *   yet. It adopts the highest version that all members support, so that its first client finds every feature.
  *
  * Old data cannot be converted at startup instead, because a member does not know which entries at the end of
  * its log are committed.

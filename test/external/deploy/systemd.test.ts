@@ -454,10 +454,11 @@ describe("a machine that runs a release without a .deb, installed as its manual 
 describe("a machine with the .deb of the last release", () => {
   useMachine(systemdTree);
 
-  it("is upgraded and rolled back with its data", async () => {
+  it("is upgraded and rolled back with max-cluster-version, with its data", async () => {
     await type("mv jangada_*.deb new.deb");
     cpSync(await releasedDeb(LAST_RELEASE), join(machine.root, "root/old.deb"));
     await type("dpkg --install old.deb && jangada pub a before");
+    await type("echo 'max-cluster-version: 12' >> /etc/jangada.yaml");
     await type("dpkg --install new.deb && jangada pub a during");
     await type("dpkg --install old.deb");
     expect(await type("jangada --version 2>&1")).toContain(LAST_RELEASE);
@@ -465,7 +466,7 @@ describe("a machine with the .deb of the last release", () => {
   });
 
   it("is upgraded with no other step, and keeps its settings, messages and sessions", async () => {
-    await type("cp /etc/jangada.yaml kept.yaml");
+    await type("sed -i '/^max-cluster-version:/d' /etc/jangada.yaml && cp /etc/jangada.yaml kept.yaml");
     const password = await type("jangada user add admin");
     const mqtt = (program: string, ...options: string[]): Promise<string> =>
       machine.inNetwork(

@@ -8,7 +8,10 @@ import { askOnce } from "../../../load/lib/http-client.ts";
 import { builtFile } from "../../../load/lib/paths.ts";
 import { builtCheckout, LAST_RELEASE, programOf } from "../../../load/lib/releases.ts";
 import { accepts } from "../../../load/lib/support.ts";
-import { OLDEST_SERVING_VERSION } from "../../../src/state-machine/cluster-version.ts";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.ts";
 import { autoClose, testDirectory } from "../../support/cleanup.ts";
 import { OldCluster } from "./old-data/old-cluster.ts";
 import { Site, SLOWLY } from "./old-data/site.ts";
@@ -56,6 +59,7 @@ it.each(["1.2.0", "1.3.0"])(
 
     // The third member's checkpoint is below the cluster's version, and a new member replays the log from version 1.
     await third.start();
+    await expect.poll(() => versionAt(third), SLOWLY).toBe(NEWEST_CLUSTER_VERSION);
     await old.checkFeatures([third]);
     testbed.give(cluster.nodes.length + 1, CURRENT);
     await old.siteOf(await cluster.add()).publish("joined", "yes");

@@ -259,6 +259,11 @@ describe.concurrent("the last release", () => {
       "released:1.3.0 supports only 11",
     ),
   );
+
+  step("refuses a rollback right after an upgrade without maxClusterVersion", async () => {
+    await release.type(UPGRADE);
+    await expectRefusedRollback(release, 4, `released:${LAST_RELEASE} supports only 12`);
+  });
 });
 
 describe.concurrent("a release of 1.3.0", () => {

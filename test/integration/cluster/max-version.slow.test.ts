@@ -1,4 +1,4 @@
-/** Tests --max-cluster-version. A node serves at only one cluster version, so the tests pretend that there is a next. */
+/** Tests --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
 import { expect, it, vi } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.ts";
 import { ClusterVersionUpgrader } from "../../../src/replica/maintenance/cluster-version-upgrader.ts";
@@ -8,11 +8,6 @@ import {
 } from "../../../src/state-machine/cluster-version.ts";
 import { overviewAt, publishTo } from "../retention/support.ts";
 import { GrownCluster } from "./grown-cluster.ts";
-
-vi.mock(import("../../../src/state-machine/cluster-version.ts"), async (original) => {
-  const actual = await original();
-  return { ...actual, NEWEST_CLUSTER_VERSION: (actual.NEWEST_CLUSTER_VERSION + 1) as never };
-});
 
 const HELD = OLDEST_SERVING_VERSION;
 const LIMIT = `--max-cluster-version=${HELD}`;
@@ -32,6 +27,12 @@ it("--max-cluster-version on one member stops the cluster version from rising, b
   const late = await cluster.start(3, LIMIT, "--learner");
   expect(await publishTo(late.url, "a", "b")).toBe("stored");
   expect(cluster.warnings).toContainEqual(expect.stringContaining("already above --max-cluster-version"));
+});
+
+it("a single node that restarts without --max-cluster-version shows its first client the newest version", async () => {
+  const cluster = new GrownCluster();
+  expect((await overviewAt((await cluster.start(1, LIMIT)).url)).behaviour).toBe(HELD);
+  expect((await overviewAt((await cluster.start(1)).url)).behaviour).toBe(NEWEST_CLUSTER_VERSION);
 });
 
 it("POST /cluster/check reports the next cluster version when an upgrade is about to happen", async () => {
