@@ -228,6 +228,12 @@ groups:
         annotations:
           summary: "the consumer {{ $labels.consumer }} has {{ $value }} dead letters"
 
+      - alert: JangadaRefusedPublishes
+        expr: max by (job, namespace) (jangada:problems{kind="refused_publishes"})
+        labels: { severity: ticket }
+        annotations:
+          summary: "some publishes could not be stored; jangada consumer dead '$schema' lists them"
+
       - alert: JangadaShareDeadLetters
         expr: max by (job, namespace) (last_over_time(jangada_shared_dead_messages[3m])) > 0
         labels: { severity: ticket }

@@ -220,6 +220,12 @@ export const REQUEST_ERRORS = {
     text: "the document is not a JSON Schema that a node can use",
     manual: "The detail says why. See [the limits of schemas](backends/schemas.md#limits).",
   },
+  schema_conflict: {
+    status: 409,
+    text: "a waiting delayed message or schedule does not match the changed schema; replace or cancel it, or force the change",
+    manual:
+      "The detail has their number and an example. See [changing a schema](backends/schemas.md#changing-a-schema).",
+  },
   schema_not_found: {
     status: 404,
     text: "no schema has exactly this filter; `jangada schema ls` lists them",

@@ -11,6 +11,7 @@ import {
   trialText,
   waitingExamples,
 } from "../base/texts/schemas.ts";
+import { toggle } from "../config/kinds.ts";
 import { fileText } from "./access/read-input.ts";
 import { type CliCommand, type Given, jsonOption } from "./base/command.ts";
 import { timeText } from "./base/describe.ts";
@@ -23,7 +24,14 @@ import { nodeOptions, selectNode } from "./remote/select-node.ts";
 /** A file may be far larger than a schema's limit, which counts neither white space nor UTF-16's second bytes. */
 const FILE_BYTES_MAX = 1024 * 1024;
 
-const options = { json: jsonOption, ...nodeOptions };
+const options = {
+  force: {
+    kind: toggle(),
+    help: "set, rm: make the change even if waiting delayed messages or schedules do not match",
+  },
+  json: jsonOption,
+  ...nodeOptions,
+};
 
 type SchemaOptions = Given<typeof options>;
 
@@ -33,11 +41,11 @@ export const schema: CliCommand = verbCommand({
   summary: "refuse payloads that do not match a JSON Schema",
   options,
   verbs: {
-    set: { takes: ["FILTER", "FILE"], run: set },
+    set: { takes: ["FILTER", "FILE"], flags: ["force"], run: set },
     check: { takes: ["FILTER", "FILE"], run: check },
     ls: { takes: [], run: list },
     show: { takes: ["SCHEMA"], run: show },
-    rm: { takes: ["SCHEMA"], run: remove },
+    rm: { takes: ["SCHEMA"], flags: ["force"], run: remove },
   },
   help: `Subcommands:
   schema set FILTER FILE     create or replace the schema for a topic filter
@@ -74,7 +82,7 @@ async function set(
     base,
     "PUT schemas",
     { changed: "array", warnings: "array" },
-    { query: { filter }, body },
+    { query: { filter, force: given.force }, body },
   );
   const isChanged = change.changed.length > 0;
   if (!isChanged) note(`nothing was changed: ${quoted(filter)} has this schema already`);
@@ -145,6 +153,6 @@ async function show(base: URL, [filter = ""]: readonly string[], given: SchemaOp
 }
 
 async function remove(base: URL, [filter = ""]: readonly string[], given: SchemaOptions): Promise<void> {
-  await call(base, "DELETE schemas", {}, { query: { filter } });
+  await call(base, "DELETE schemas", {}, { query: { filter, force: given.force } });
   await report(given, { removed: filter }, [`removed the schema for ${quoted(filter)}`]);
 }

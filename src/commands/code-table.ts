@@ -2,7 +2,7 @@
 
 import type { CommandCodec } from "../base/codec/command-codec.ts";
 import { assertInvariant } from "../base/errors.ts";
-import { ACTOR, SAME_ACTOR, VIOLATION } from "./format.ts";
+import { ACTOR, CANNOT_BE_TOLD, SAME_ACTOR, VIOLATION } from "./format.ts";
 
 type Coded = Pick<CommandCodec<unknown>, "code" | "flagBits">;
 
@@ -21,7 +21,10 @@ export function codeTable<Codec extends Coded>(codecs: readonly Codec[]): CodeTa
   return Array.from({ length: 256 }, (_, first) => {
     const led = codecs.filter(({ code, flagBits = 0 }) => (first & ~flagBits) === code[0]);
     if (led.length === 0) return undefined;
-    assertInvariant(![0, ACTOR, SAME_ACTOR, VIOLATION].includes(first), `the code ${first} is reserved`);
+    assertInvariant(
+      ![0, ACTOR, SAME_ACTOR, VIOLATION, CANNOT_BE_TOLD].includes(first),
+      `the code ${first} is reserved`,
+    );
     if (led.length === 1 && led[0]?.code.length === 1) return led[0];
     const bySecond: (Codec | undefined)[] = [];
     for (const codec of led) {

@@ -91,7 +91,9 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
   let lastTopic: string | null = null;
   let actor: CommandActor | undefined;
   for (let i = 0; i < count; i += 1) {
-    const lead = reader.byte();
+    const marker = reader.byte();
+    const cannotBeTold = marker === format.CANNOT_BE_TOLD;
+    const lead = cannotBeTold ? reader.byte() : marker;
     const violation = lead === format.VIOLATION ? readViolation(reader) : undefined;
     const first = violation === undefined ? lead : reader.byte();
     const hasActor = first === format.ACTOR || first === format.SAME_ACTOR;
@@ -101,6 +103,7 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
       if (actor === undefined) throw reader.malformed("no actor before");
       (command as { actor?: CommandActor }).actor = actor;
     }
+    if (cannotBeTold) (command as { cannotBeTold?: true }).cannotBeTold = true;
     if (violation !== undefined) (command as { violation?: Violation }).violation = violation;
     if (command.kind === "publish") lastTopic = command.topic;
     commands[i] = command;

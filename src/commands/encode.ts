@@ -7,7 +7,7 @@
 import { ByteWriter } from "../base/codec/byte-writer.ts";
 import { FatalError } from "../base/errors.ts";
 import { sinceOfIdentity, writeActor } from "../state-machine/access/codec.ts";
-import { BASE_FORMAT_VERSION } from "../state-machine/cluster-version.ts";
+import { BASE_FORMAT_VERSION, REFUSED_LETTERS_SINCE } from "../state-machine/cluster-version.ts";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.ts";
 import { PUBLISH_RULES, rulesOf, sinceOfCommand } from "../state-machine/features.ts";
 import { SCHEMAS_SINCE } from "../state-machine/replay-rules.ts";
@@ -106,6 +106,10 @@ export class EnvelopeEncoder {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const before = this.#writer.length;
     try {
+      if (command.cannotBeTold) {
+        this.#writer.byte(format.CANNOT_BE_TOLD);
+        this.#clusterVersion = Math.max(this.#clusterVersion, REFUSED_LETTERS_SINCE);
+      }
       if (command.violation !== undefined) {
         this.#writer.byte(format.VIOLATION);
         writeViolation(this.#writer, command.violation);

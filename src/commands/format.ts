@@ -18,7 +18,7 @@
  * The commands follow. Each starts with a type code, and its fields are described in its feature's codec.ts.
  * Numbers are varints. Strings, payloads and lists are prefixed with their length. A command may be preceded
  * by its sender's identity, or by one byte that means "same sender as before". Before that, it may have the
- * mark of an invalid payload.
+ * marks that its publisher cannot be told of a refusal, and that its payload is invalid.
  *
  * A type code whose low three bits are 1, 2 or 3 is a publish or a topic change, with flags in the higher
  * bits. A new feature takes the next free multiple of 8 as its code, and a second byte tells its commands
@@ -74,3 +74,5 @@ export const ACTOR = 0x18;
 export const SAME_ACTOR = 0x20;
 /** The marker byte of a command with an invalid payload. It is followed by a `Violation`. */
 export const VIOLATION = 0xb8;
+/** The marker byte of a write whose publisher cannot be told of a refusal. It precedes all other markers. */
+export const CANNOT_BE_TOLD = 0xc8;

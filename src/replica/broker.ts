@@ -132,7 +132,7 @@ export interface NodeBroker {
    * For a publish or a management command, pass the identity whose permission the server checked in this turn
    * of the event loop. The command fails if that permission is revoked before it is applied.
    *
-   * `whenInvalid` says what becomes of a write that does not match its schema. By default, it is refused.
+   * `whenInvalid` says what becomes of a write that cannot be stored. By default, it is refused.
    */
   submit(
     command: Command,
@@ -140,8 +140,8 @@ export interface NodeBroker {
     identity?: Identity,
     whenInvalid?: WhenInvalid,
   ): void;
-  /** Returns whether a client's write matches its schemas now. `submit` checks that too. */
-  matchesSchemas(command: Command, identity: Identity): boolean;
+  /** Returns why a write does not match its schemas now, or `null` if it does. `submit` checks that too. */
+  schemaFaultOf(command: Command, identity?: Identity): string | null;
   /**
    * Calls `listener` once, just before the next command is queued, and replaces any earlier listener. A
    * command that it submits through `clock.soon` shares that command's log entry, and so its disk write. One

@@ -5,8 +5,10 @@
  */
 
 import type { Identity } from "../base/access/model.ts";
+import { ERROR_CODES } from "../base/errors.ts";
 import type { StallSensor } from "../base/runtime/stall-sensor.ts";
 import { clientTopicOf } from "../base/topic-names/topic-name.ts";
+import { REFUSED_LETTERS_SINCE } from "../state-machine/cluster-version.ts";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
@@ -16,6 +18,7 @@ import {
 import { nodeOfProcess } from "../state-machine/effects.ts";
 import { rulesOf } from "../state-machine/features.ts";
 import type { Machine } from "../state-machine/machine.ts";
+import { isLasting } from "../state-machine/refusals/rules/keep-refused.ts";
 import type { TopicBrokers } from "../topics/registry.ts";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.ts";
 import type { AdmissionControl } from "./admission/admission.ts";
@@ -86,29 +89,45 @@ export class LocalBroker implements NodeBroker {
   }
 
   submit(command: Command, done: Done, identity?: Identity, whenInvalid: WhenInvalid = "refuse"): void {
-    const { replica, admission, submitter, schemas } = this.#options;
+    const { replica, schemas } = this.#options;
+    const { machine } = replica;
     const listener = this.#beforeSubmit;
     this.#beforeSubmit = null;
     listener?.(command);
     const completed = withActor(
-      replica.machine,
+      machine,
       command.kind === "publish" ? command : this.#completed(command),
       identity,
+      whenInvalid === "dead-letter",
     );
-    const checked = replica.machine.schemas.size === 0 ? completed : schemas.checked(completed, whenInvalid);
-    const reservation = admission.reserve(checked, identity);
-    if (reservation.kind === "failed") {
-      done(reservation);
-      return;
-    }
-    reservation.whenInvalid = whenInvalid;
-    submitter.submit(checked, done, reservation);
+    const needsCheck = machine.schemas.size > 0 && completed.violation === undefined;
+    this.#admit(
+      needsCheck ? schemas.checked(completed, whenInvalid) : completed,
+      done,
+      identity,
+      whenInvalid,
+    );
   }
 
-  matchesSchemas(command: Command, identity: Identity): boolean {
+  #admit(command: Command, done: Done, identity: Identity | undefined, whenInvalid: WhenInvalid): void {
+    const { replica, admission, submitter, schemas } = this.#options;
+    const reservation = admission.reserve(command, identity);
+    if (reservation.kind !== "failed") {
+      reservation.whenInvalid = whenInvalid;
+      const admitted =
+        whenInvalid === "refuse-at-once" ? withActor(replica.machine, command, identity, true) : command;
+      submitter.submit(admitted, done, reservation);
+    } else if (whenInvalid === "dead-letter" && command.violation === undefined && isLasting(reservation)) {
+      const { code, detail = ERROR_CODES[code] } = reservation;
+      const withCode: Done = (result) => done(result.kind === "dead-lettered" ? { ...result, code } : result);
+      this.#admit(schemas.refused(command, detail), withCode, identity, whenInvalid);
+    } else done(reservation);
+  }
+
+  schemaFaultOf(command: Command, identity?: Identity): string | null {
     const { replica, schemas } = this.#options;
-    if (replica.machine.schemas.size === 0) return true;
-    return schemas.checked(withActor(replica.machine, command, identity), "refuse").violation === undefined;
+    if (replica.machine.schemas.size === 0) return null;
+    return schemas.checked(withActor(replica.machine, command, identity), "refuse").violation?.reason ?? null;
   }
 
   beforeNextSubmit(listener: (next: Command) => void): void {
@@ -226,16 +245,36 @@ export class LocalBroker implements NodeBroker {
   }
 }
 
-export function withActor(machine: Machine, command: Command, identity: Identity | undefined): Command {
-  if (identity === undefined) return command;
+/** Adds to a command who sends it, and whether that sender cannot be told of a refusal. */
+export function withActor(
+  machine: Machine,
+  command: Command,
+  identity: Identity | undefined,
+  isOneWay = false,
+): Command {
+  const cannotBeTold = (isOneWay && machine.clusterVersion >= REFUSED_LETTERS_SINCE) || undefined;
+  if (identity === undefined) return cannotBeTold ? { ...command, cannotBeTold } : command;
   const { revision } = machine.access;
-  if (command.kind !== "publish") return { ...command, actor: { revision, identity } };
+  if (command.kind !== "publish") return { ...command, actor: { revision, identity }, cannotBeTold };
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
   // a publish.
-  const { kind, topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt } = command;
+  const { kind, topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt, violation } =
+    command;
   // To save space, omit the publisher's identity if the state machine can look it up in the publisher's
   // session. An identity with many groups takes kilobytes. Never omit an anonymous identity: if a logged-in
   // user took over the session first, the lookup would attribute the publish to that user.
   const actor = { revision, identity: sessionNumber !== 0 && identity.user !== "" ? null : identity };
-  return { kind, topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt, actor };
+  return {
+    kind,
+    topic,
+    messages,
+    autoCreate,
+    idempotency,
+    sessionNumber,
+    epoch,
+    receipt,
+    actor,
+    violation,
+    cannotBeTold,
+  };
 }

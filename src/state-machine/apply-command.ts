@@ -1,6 +1,7 @@
 /**
  * Passes a committed command to the code that applies it. It first checks that the client has permission, and
- * that no retention rule rejects the write because its topics have reached their size limit.
+ * that no retention rule rejects the write because its topics have reached their size limit. A refused write becomes a
+ * dead letter if its publisher cannot be told.
  */
 
 import type { Identity } from "../base/access/model.ts";
@@ -9,12 +10,25 @@ import type { CommandActor } from "./access/commands.ts";
 import type { Command, Envelope } from "./command.ts";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.ts";
 import { needsOf, PUBLISH_RULES, rulesOf } from "./features.ts";
-import { applyInvalid } from "./schemas/rules/violations.ts";
+import { isLasting, keepRefused } from "./refusals/rules/keep-refused.ts";
+import { applyInvalid, refusedWriteOf } from "./schemas/rules/violations.ts";
 import type { State } from "./state.ts";
 import { checkRetentionBudgets } from "./topics/rules/capacity.ts";
 
 /** Applies one command to the state. A rejected command returns a `failed` result and does not throw. */
 export function applyCommand(
+  state: State,
+  command: Command,
+  envelope: Envelope,
+  effects: EffectList,
+): CommandResult {
+  const result = applyOrRefuse(state, command, envelope, effects);
+  if (command.cannotBeTold === undefined || !isLasting(result)) return result;
+  const write = refusedWriteOf(state, command);
+  return write === undefined ? result : keepRefused(state, write, result, effects);
+}
+
+function applyOrRefuse(
   state: State,
   command: Command,
   envelope: Envelope,

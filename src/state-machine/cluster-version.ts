@@ -18,6 +18,12 @@ export const OLDEST_SERVING_VERSION = 12;
 /** The format version of a batch of commands, unless its contents need a later one (`CommandRules.since`). */
 export const BASE_FORMAT_VERSION = 11;
 
+/**
+ * A write whose publisher cannot be told of a refusal passes a full backlog, and becomes a dead letter if it cannot
+ * be stored. Such letters can be redriven and discarded.
+ */
+export const REFUSED_LETTERS_SINCE = 13;
+
 export function unknownClusterVersion(
   code: "command_version" | "store_version",
   clusterVersion: number,

@@ -10,6 +10,7 @@ import type { ConsumerCommand } from "./consumers/commands.ts";
 import type { DelayingCommand } from "./delays/commands.ts";
 import type { ImportCommand } from "./imports/commands.ts";
 import type { PresenceCommand } from "./presence/commands.ts";
+import type { RefusalCommand } from "./refusals/commands.ts";
 import type { ReplyCommand } from "./requests/commands.ts";
 import type { RetentionCommand } from "./retention/commands.ts";
 import type { ChangeSchemasCommand, Violation } from "./schemas/commands.ts";
@@ -25,6 +26,7 @@ export * from "./consumers/commands.ts";
 export * from "./delays/commands.ts";
 export * from "./imports/commands.ts";
 export * from "./presence/commands.ts";
+export * from "./refusals/commands.ts";
 export * from "./requests/commands.ts";
 export * from "./retention/commands.ts";
 export * from "./sessions/commands.ts";
@@ -32,22 +34,32 @@ export * from "./stream/commands.ts";
 export * from "./topics/commands.ts";
 export * from "./transactions/commands.ts";
 
-export type Command = { readonly actor?: CommandActor; readonly violation?: Violation } & (
-  | StreamCommand
-  | TopicCommand
-  | SessionCommand
-  | AccessCommand
-  | DelayingCommand
-  | ConsumerCommand
-  | PresenceCommand
-  | RetentionCommand
-  | ReplyCommand
-  | TransactionCommand
-  | AlarmCommand
-  | ImportCommand
-  | ShareCommand
-  | ChangeSchemasCommand
-);
+/** What a node adds to a client's command. */
+export interface Marks {
+  readonly actor?: CommandActor;
+  readonly violation?: Violation | undefined;
+  /** Set on a write whose publisher cannot be told of a refusal. Added in cluster version 13. */
+  readonly cannotBeTold?: true | undefined;
+}
+
+export type Command = Marks &
+  (
+    | StreamCommand
+    | TopicCommand
+    | SessionCommand
+    | AccessCommand
+    | DelayingCommand
+    | ConsumerCommand
+    | PresenceCommand
+    | RetentionCommand
+    | ReplyCommand
+    | TransactionCommand
+    | AlarmCommand
+    | ImportCommand
+    | ShareCommand
+    | ChangeSchemasCommand
+    | RefusalCommand
+  );
 
 /**
  * The fraction by which a leader of release 1.0.0 speeds up the cluster's replicated clock when that clock is

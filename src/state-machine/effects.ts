@@ -64,7 +64,7 @@ export interface Opened {
   readonly epoch: number;
   /** Session Present (MQTT 5.0, 3.2.2.1.1). */
   readonly present: boolean;
-  /** Why the will message was dropped, if it does not match its schema. */
+  /** Why the will message cannot be stored, if the node has found that. */
   readonly invalidWill?: string;
 }
 
@@ -72,8 +72,8 @@ export type CommandResult =
   | Published
   | Delayed
   | { readonly kind: "done" }
-  /** The messages do not match their schema, and were stored as dead letters. */
-  | { readonly kind: "dead-lettered"; readonly reason: string }
+  /** The messages were refused with this error, and became dead letters because their publisher cannot be told. */
+  | { readonly kind: "dead-lettered"; readonly code: ErrorCode; readonly reason: string }
   | Opened
   /**
    * The result of a subscribe. For each subscription, it says whether the session already had the filter, and

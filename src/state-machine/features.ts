@@ -13,6 +13,7 @@ import { IMPORTS } from "./imports/rules/feature.ts";
 import { Needs } from "./needs.ts";
 import { PINS } from "./pins/rules/feature.ts";
 import { PRESENCE } from "./presence/rules/feature.ts";
+import { REFUSALS } from "./refusals/rules/feature.ts";
 import { REQUESTS } from "./requests/rules/feature.ts";
 import { RETENTION } from "./retention/rules/feature.ts";
 import { SCHEMAS } from "./schemas/rules/feature.ts";
@@ -49,6 +50,7 @@ const TABLE = [
   PINS,
   STREAM_KEY,
   SCHEMAS,
+  REFUSALS,
 ] as const;
 
 type Listed = (typeof TABLE)[number];

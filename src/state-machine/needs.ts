@@ -23,6 +23,8 @@ export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" 
    * count towards that limit.
    */
   readonly isBrokerInitiated?: boolean;
+  /** Whether the publisher cannot be told of a refusal. A consumer's full backlog then does not refuse the write. */
+  readonly cannotBeTold?: true | undefined;
 }
 
 /** The memory that a command adds to the state, as estimated by footprint.ts. */

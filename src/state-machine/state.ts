@@ -14,6 +14,7 @@ import { Holdings, type MemoryParts } from "./holdings.ts";
 import type { HookLists, MessageHooks } from "./hooks.ts";
 import { PresenceTable } from "./presence/presences.ts";
 import type { FormerTag } from "./records/records.ts";
+import { Refusals } from "./refusals/refusals.ts";
 import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./replay-rules.ts";
 import { RetentionRules } from "./retention/retention-rules.ts";
 import { Schemas } from "./schemas/schemas.ts";
@@ -95,6 +96,7 @@ export class State {
   readonly presences = new PresenceTable((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
   readonly schemas = new Schemas();
+  readonly refusals = new Refusals();
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
   readonly recordingStart = new RecordingStart();
@@ -216,6 +218,7 @@ export class State {
         ACTIVE_TOPIC_BYTES * this.topics.size +
         this.retention.memoryBytes +
         this.schemas.memoryBytes +
+        this.refusals.memoryBytes +
         this.alarms.memory.bytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
       delayMemory: this.delays.memoryBytes + this.delays.reservedBytes,

@@ -68,6 +68,7 @@ export type {
 export type { NewRevocation, Revocation, Revocations, RevokedTokens } from "./administration/revocations.ts";
 export type {
   SchemaChange,
+  SchemaChangeOptions,
   SchemaSource,
   Schemas,
   SchemaTrial,

@@ -42,7 +42,7 @@ export const OUT_OF_REACH: readonly string[] = [
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
   ...["mute-alarm", "forget-topic", "erase-letters", "set-share", "change-schemas"],
-  ...["put-group", "delete-group", "steer-group"],
+  ...["put-group", "delete-group", "steer-group", "redrive-refused", "discard-refused", "mark-refusals"],
   // Only the leader reads the backlog of a shared subscription, and writes its dead letters.
   ...["fill-group", "fill-group-letters", "bury-group"],
   // Only an administrator, or the back end that an issuer names, can revoke tokens.

@@ -142,8 +142,10 @@ export function withoutReplySecret(text: string): string {
 export const ANY_SUFFIX = "#";
 
 export const DEAD_PREFIX = "$dead/";
-/** The topic for messages that do not match their schema, and whose publishers could not be told. */
-export const DEAD_TOPIC_OF_SCHEMAS = `${DEAD_PREFIX}$schema`;
+/** The name that stands for a consumer's, where the dead letters of refused publishes are listed and handled. */
+export const REFUSED_QUEUE = "$schema";
+/** The topic of the dead letters of refused publishes. A schema is only the most common reason for them. */
+export const DEAD_TOPIC_OF_SCHEMAS = `${DEAD_PREFIX}${REFUSED_QUEUE}`;
 
 /**
  * Returns whether a topic's messages may be cached, which is true except for dead-letter topics.

@@ -98,6 +98,9 @@ a bridge: it sends the topics that match its filters to that broker, and receive
 
 With --preset, a webhook sends notifications to ntfy, Slack, Discord or Telegram.
 
+With '$schema' in place of CONSUMER, dead, job, redrive and discard handle the dead letters of
+publishes that could not be stored.
+
 Subcommands:
   consumer add CONSUMER FILTER...             create a consumer; if it exists, replace its settings
                                               and keep its position, --as user and workers

@@ -495,10 +495,9 @@ class MqttLink implements BridgeLink {
   #receive(peer: Peer, publish: Publish): void {
     if (peer.connack === null || this.#isClosed) return;
     this.#received += 1;
-    const { topic, problem, qos, packetId } = publish;
-    const acknowledge = (isRejected = false): void =>
-      isRejected ? peer.client.reject({ qos, packetId }) : peer.client.acknowledge({ qos, packetId });
-    if (problem !== "") this.#listener.received({ topic, problem }, acknowledge);
+    const { problem, qos, packetId } = publish;
+    const acknowledge = (): void => peer.client.acknowledge({ qos, packetId });
+    if (problem !== "") this.#listener.received({ ...this.#messageOf(publish), problem }, acknowledge);
     else this.#listener.received(this.#isEcho(peer, publish) ? null : this.#messageOf(publish), acknowledge);
   }
 

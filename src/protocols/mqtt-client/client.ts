@@ -10,7 +10,6 @@ import { publishBytesMax } from "../mqtt/packets/fixed-header.ts";
 import { Framer } from "../mqtt/packets/framer.ts";
 import { variableInteger } from "../mqtt/packets/packet-writer.ts";
 import { LEVEL_5, PacketType, packetType } from "../mqtt/packets/protocol.ts";
-import { Reason } from "../mqtt/packets/reason-codes.ts";
 import { decodeClientPublish, type Publish, pubackOf } from "./publish.ts";
 
 // Disable the number cache of `mqtt-packet`, which would allocate 65,536 buffers.
@@ -102,13 +101,6 @@ export class MqttClient {
   acknowledge({ qos, packetId }: Pick<Publish, "qos" | "packetId">): void {
     if (qos === 1) this.write(pubackOf(packetId));
     else if (qos === 2) this.send({ cmd: "pubrec", messageId: packetId, reasonCode: 0 });
-  }
-
-  /** Responds to a PUBLISH with an error. MQTT 3.1.1 has no such response, so nothing is sent. */
-  reject({ qos, packetId }: Pick<Publish, "qos" | "packetId">): void {
-    if (qos === 0 || this.#version.protocolVersion !== 5) return;
-    const reasonCode = Reason.ImplementationSpecificError;
-    this.send({ cmd: qos === 1 ? "puback" : "pubrec", messageId: packetId, reasonCode });
   }
 
   /** Pauses reading after the current packet. */

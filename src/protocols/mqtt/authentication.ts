@@ -7,6 +7,7 @@ import type { Permissions } from "../../base/access/permissions.ts";
 import { denialReason } from "../../base/access/refusal-cause.ts";
 import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
 import type { Cancel } from "../../base/runtime/clock.ts";
+import { nameToAuthorize } from "../../base/topic-names/invalid-names.ts";
 import { isTopicName } from "../../base/topic-names/topic-name.ts";
 import type { NodeBroker } from "../../replica/broker.ts";
 import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.ts";
@@ -238,28 +239,32 @@ function assertSessionQuota(broker: NodeBroker, account: UserAccount, clientId: 
  * client is still accepted, because a lot of firmware always sets a will.
  */
 export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
-  return will !== null && isTopicName(will.topic) && access.permissions.mayWrite(will.topic, id)
-    ? will
-    : null;
+  return will !== null && access.permissions.mayWrite(nameToAuthorize(will.topic), id) ? will : null;
 }
 
-export function logDroppedWill(
+/** Returns why no message can be published to a will's topic, or `null` if its name is valid. */
+export function faultOfWillTopic({ topic }: Will): string | null {
+  if (isTopicName(topic)) return null;
+  return topic.startsWith(DELAYED_PREFIX)
+    ? "a will is delayed by the Will Delay Interval of MQTT 5, not by a topic under $delayed/"
+    : "topics under $ are the broker's own";
+}
+
+/** Logs a will that is forbidden, or that cannot be stored for the reason `invalidWill`. */
+export function logRefusedWill(
   client: Parameters<typeof logRefused>[0] & { readonly access: ClientAccess },
-  { topic }: Will,
-  schemaFault: string | undefined,
+  will: Will,
+  invalidWill: string | undefined,
 ): void {
-  if (schemaFault !== undefined) {
-    logRefused(client, "invalid_payload", { detail: schemaFault, topic }, "will_refused");
-    return;
-  }
-  const isValid = isTopicName(topic);
-  const code = isValid ? "not_authorized" : "invalid_topic";
-  const detail = isValid
-    ? (denialReason(client.access.permissions, "write", topic) ??
-      "no grant allows the client to write the will's topic")
-    : topic.startsWith(DELAYED_PREFIX)
-      ? "a will is delayed by the Will Delay Interval of MQTT 5, not by a topic under $delayed/"
-      : "topics under $ are the broker's own";
+  const { topic } = will;
+  const ofTopic = faultOfWillTopic(will);
+  const code =
+    ofTopic !== null ? "invalid_topic" : invalidWill === undefined ? "not_authorized" : "invalid_payload";
+  const detail =
+    ofTopic ??
+    invalidWill ??
+    denialReason(client.access.permissions, "write", topic) ??
+    "no grant allows the client to write the will's topic";
   logRefused(client, code, { detail, topic }, "will_refused");
 }
 

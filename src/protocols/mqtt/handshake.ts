@@ -12,6 +12,7 @@ import { givenBounds } from "../../base/runtime/given-memory.ts";
 import type { PresenceRequest } from "../../services/presences.ts";
 import { tooManyAuthentications } from "../../services/security/authentication-queue.ts";
 import type { CommandResult, Opened } from "../../state-machine/effects.ts";
+import { refusalMark } from "../../state-machine/schemas/commands.ts";
 import type { Draft, OpenSessionCommand } from "../../state-machine/sessions/commands.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
 import type { DisconnectReason } from "../connection-log.ts";
@@ -21,7 +22,8 @@ import {
   authenticateConnect,
   type ClientAccess,
   causeOfFailedAuthentication,
-  logDroppedWill,
+  faultOfWillTopic,
+  logRefusedWill,
   withQuotaUsage,
 } from "./authentication.ts";
 import { Client, type ClientContext } from "./client.ts";
@@ -251,12 +253,16 @@ export class Handshake implements PacketHandler {
       arrivedMs,
     };
     if (identity.by !== "open") command.identity = identity;
-    context.broker.submit(command, (result) => {
-      this.#isOpening = false;
-      context.clients.unreserve();
-      if (result.kind !== "opened") this.#notOpened(result);
-      else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
-    });
+    const fault = will && faultOfWillTopic(will);
+    context.broker.submit(
+      fault === null ? command : { ...command, violation: refusalMark(`the will: ${fault}`) },
+      (result) => {
+        this.#isOpening = false;
+        context.clients.unreserve();
+        if (result.kind !== "opened") this.#notOpened(result);
+        else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
+      },
+    );
   }
 
   #opened(connect: ConnectPacket, expirySeconds: number, access: ClientAccess, opened: Opened): void {
@@ -322,8 +328,8 @@ function accept(accepted: Accepted): void {
   connection.setHandler(client);
   const { cleanStart } = connect;
   context.connectionLog.arrived(client, { protocol: protocolOf(known), cleanStart, keepAliveSeconds });
-  if (connect.will !== null && session.will === null)
-    logDroppedWill(client, connect.will, accepted.opened.invalidWill);
+  if (connect.will !== null && (session.will === null || accepted.opened.invalidWill !== undefined))
+    logRefusedWill(client, connect.will, accepted.opened.invalidWill);
   if (connack === null) {
     connection.refuse("packet_too_large", "CONNACK is longer than the client accepts", null);
     return;

@@ -3,6 +3,7 @@
  * Acknowledgements are sent in order of arrival (MQTT-4.6.0-2 to 4.6.0-4), and all that result from one log
  * entry share one write.
  */
+
 import type { CommandResult, Failed } from "../../state-machine/effects.ts";
 import {
   ACK_BYTES_MAX,
@@ -12,6 +13,7 @@ import {
   writeAck,
 } from "./packets/acknowledgement.ts";
 import { PacketType, type ProtocolLevel } from "./packets/protocol.ts";
+import type { MessageFault } from "./packets/publish.ts";
 import { Reason } from "./packets/reason-codes.ts";
 
 /** The details of a received message that are needed to reject and log it. */
@@ -32,13 +34,15 @@ export interface PublishAck {
 }
 
 /**
- * The response to a packet that was rejected or has failed:
- *
- * - An acknowledgement.
- * - "withheld": none, and the client's other packets are acknowledged as usual.
- * - "refused": none, because the connection closes and the client has to resend the packet.
+ * The response to a packet that has failed. "refused" means none, because the connection closes and the client has to
+ * resend the packet.
  */
-export type Rejection = PublishAck | "withheld" | "refused";
+export type Rejection = PublishAck | "refused";
+
+/** The result of a command. A dead letter may have one of MQTT's own error codes. */
+type PublishResult =
+  | CommandResult
+  | { readonly kind: "dead-lettered"; readonly code: MessageFault["code"]; readonly reason: string };
 
 export interface PublishWindowOwner {
   readonly level: ProtocolLevel;
@@ -50,8 +54,8 @@ export interface PublishWindowOwner {
   onSettled(): void;
   /** Called when a packet's command has failed. */
   onFailed(message: ReceivedMessage, failed: Failed): Rejection;
-  /** Called when a message was stored as a dead letter, because it does not match its schema. */
-  onDeadLettered(message: ReceivedMessage, reason: string): void;
+  /** Called when a message was stored as a dead letter, because its publisher cannot be told of a refusal. */
+  onDeadLettered(message: ReceivedMessage, fault: MessageFault): void;
 }
 
 export interface SettledPublishes {
@@ -68,9 +72,9 @@ export interface SettledPublishes {
  * - "open": its command has no result yet.
  * - "published": it published a new message.
  * - "answered": it is acknowledged, but published no new message.
- * - "withheld" and "refused": it is not acknowledged (see `Rejection`).
+ * - "refused": it is not acknowledged (see `Rejection`).
  */
-type Outcome = "open" | "published" | "answered" | "withheld" | "refused";
+type Outcome = "open" | "published" | "answered" | "refused";
 
 /**
  * A received packet that awaits its acknowledgement. The packets form a linked list from oldest to newest,
@@ -125,7 +129,7 @@ export class PublishWindow {
     packetId: number,
     payloadBytes: number,
     topic = "",
-  ): (result: CommandResult, ack?: PublishAck) => void {
+  ): (result: PublishResult, ack?: PublishAck) => void {
     const packet = this.#add(type, packetId, payloadBytes, topic);
     return (result, ack) => this.#settle(packet, result, ack);
   }
@@ -149,7 +153,7 @@ export class PublishWindow {
     let previous: Waiting | null = null;
     for (let packet = this.#oldest; packet !== null; packet = packet.next)
       if (packet.type === PacketType.Pubrec && packet.packetId === packetId) previous = packet;
-    const repeat = this.#add(PacketType.Pubrec, packetId, 0, "");
+    const repeat = this.#add(PacketType.Pubrec, packetId, 0, previous?.topic ?? "");
     repeat.outcome = "answered";
     if (previous !== null) previous.repeat = repeat;
     this.#owner.onSettled();
@@ -168,7 +172,6 @@ export class PublishWindow {
       this.#packets -= 1;
       if (this.#resentTopics?.has(packet.topic)) packet.outcome = "refused";
       if (packet.repeat !== null) shareResponse(packet.repeat, packet);
-      if (packet.outcome === "withheld") continue;
       if (packet.type !== 0 && packet.outcome !== "refused")
         ackBytes += packet.ack === null ? ACK_BYTES_MIN : ACK_BYTES_MAX;
       else if (packet.type !== 0) this.#resentTopics = (this.#resentTopics ?? new Set()).add(packet.topic);
@@ -201,7 +204,7 @@ export class PublishWindow {
     return packet;
   }
 
-  #settle(packet: Waiting, result: CommandResult, ack: PublishAck | undefined): void {
+  #settle(packet: Waiting, result: PublishResult, ack: PublishAck | undefined): void {
     if (ack !== undefined) {
       packet.ack = ack;
       packet.outcome = result.kind === "failed" ? "answered" : "published";
@@ -211,7 +214,8 @@ export class PublishWindow {
       packet.ack = typeof rejection === "string" ? null : rejection;
       packet.outcome = typeof rejection === "string" ? rejection : "answered";
     } else {
-      if (result.kind === "dead-lettered") this.#owner.onDeadLettered(packet, result.reason);
+      if (result.kind === "dead-lettered")
+        this.#owner.onDeadLettered(packet, { code: result.code, detail: result.reason });
       const isNew = (result.kind === "published" || result.kind === "delayed") && !result.replayed;
       packet.outcome = isNew ? "published" : "answered";
     }
@@ -230,7 +234,7 @@ export class PublishWindow {
     let at = 0;
     for (let packet = first; packet !== null && packet !== this.#oldest; packet = packet.next) {
       const { type, packetId, outcome, ack } = packet;
-      if (type === 0 || outcome === "refused" || outcome === "withheld") continue;
+      if (type === 0 || outcome === "refused") continue;
       if (ack === null || (ack.reasonString === "" && ack.userProperty === undefined)) {
         at = writeAck(bytes, at, level, type, packetId, ack?.reason ?? Reason.Success);
         continue;
@@ -249,7 +253,7 @@ export class PublishWindow {
 
 function shareResponse(repeat: Waiting, { outcome, ack }: Waiting): void {
   repeat.ack = ack;
-  repeat.outcome = outcome === "published" ? "answered" : outcome === "refused" ? "withheld" : outcome;
+  repeat.outcome = outcome === "published" ? "answered" : outcome;
 }
 
 /**

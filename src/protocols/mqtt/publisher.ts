@@ -1,18 +1,23 @@
 /**
  * Turns a client's PUBLISH and PUBREL packets into commands for `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and
- * 3.6). A permitted message gets a positive acknowledgement only after the commit. A rejected message closes the
- * connection (MQTT 5.0, 4.13.2) only if the client has to resend it.
+ * 3.6). A permitted message gets a positive acknowledgement only after the commit. One that cannot be stored is
+ * rejected if the client can be told, and otherwise becomes a dead letter. The connection is closed (MQTT 5.0,
+ * 4.13.2) only if the client has to resend a message.
  */
 
 import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
 import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { isReplyTopic } from "../../base/topic-names/topic-name.ts";
+import { nameToAuthorize, printableName } from "../../base/topic-names/invalid-names.ts";
+import { isReplyTopic, withoutReplySecret } from "../../base/topic-names/topic-name.ts";
 import type { WhenInvalid } from "../../replica/broker.ts";
 import { submitReply } from "../../services/requests/replies.ts";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.ts";
 import type { Failed } from "../../state-machine/effects.ts";
 import { createMessage, type OutgoingMessage } from "../../state-machine/message.ts";
+import { unfitMessage } from "../../state-machine/refusals/refused-letter.ts";
+import { writesAnything } from "../../state-machine/requests/repliers.ts";
+import { refusalMark } from "../../state-machine/schemas/commands.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
 import { assertWithinLifetime } from "../delay-lifetime.ts";
 import { DELAYS_FORBIDDEN, type DelayTiming } from "../delay-rules.ts";
@@ -29,7 +34,6 @@ import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.
 import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.ts";
 import { Reason } from "./packets/reason-codes.ts";
 import {
-  isRecoverable,
   isTransient,
   isUnanswerable,
   type MqttRefusalCode,
@@ -69,10 +73,10 @@ const ACK_OVERHEAD_BYTES = 16;
 const VERSIONED_ACK_BYTES_MAX = 72;
 
 /**
- * The parsed topic name of a PUBLISH: an ordinary or reply topic, a `$delayed` topic, or the reason why the
- * name is rejected.
+ * The parsed topic name of a PUBLISH: an ordinary or reply topic, a `$delayed` topic, or a rejected name
+ * with the reason.
  */
-type Target = string | DelayedTopic | MessageFault;
+type Target = string | DelayedTopic | (MessageFault & { readonly topic: string });
 
 /** A valid PUBLISH that will be handled later. It stays encoded, which takes less memory. */
 export interface DeferredPublish extends Pick<PublishPacket, "qos" | "packetId"> {
@@ -90,10 +94,7 @@ export type Handling = "submit" | "submit_last" | "reject";
 
 /** The reason for rejecting a publish. */
 interface Fault extends MessageFault {
-  /**
-   * Whether a delayed message would outlive the client's credentials. The client may write the topic, so it would
-   * take an MQTT 3.1.1 acknowledgement to mean that the message is stored.
-   */
+  /** Whether a delayed message would outlive the client's credentials, although the client may write the topic. */
   readonly outlivesCredentials?: true;
 }
 
@@ -134,8 +135,6 @@ export class MqttPublisher implements PublishWindowOwner {
    */
   #ending: MessageFault | null = null;
   #resends: Resends | null = null;
-  /** The number of this connection's rejected publishes that got no acknowledgement. */
-  #unacknowledged = 0;
 
   constructor(client: PublishingClient) {
     this.#client = client;
@@ -166,7 +165,7 @@ export class MqttPublisher implements PublishWindowOwner {
   publish(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     if (this.hasFailed) return;
     const packet = readPublish(this.level, first, bytes, start, end, skipped);
-    this.#handle(packet, this.#targetOf(packet, bytes), bytes, skipped, false, null);
+    this.#handle(packet, this.#targetOf(packet, bytes), skipped, false, null);
   }
 
   /**
@@ -184,7 +183,7 @@ export class MqttPublisher implements PublishWindowOwner {
     if (this.hasFailed && qos > 0) return;
     const packet = readPublish(this.level, first, body, 0, body.length, skipped);
     const key = handling === "reject" ? null : this.#resendKeyOf(packet, target, handling === "submit_last");
-    this.#handle(packet, target, body, skipped, handling === "reject", key);
+    this.#handle(packet, target, skipped, handling === "reject", key);
   }
 
   #resendKeyOf(packet: PublishPacket, target: Target, isLast: boolean): Idempotency {
@@ -198,7 +197,6 @@ export class MqttPublisher implements PublishWindowOwner {
   #handle(
     packet: PublishPacket,
     target: Target,
-    bytes: Buffer,
     skipped: number,
     isOverRate: boolean,
     key: Idempotency,
@@ -206,7 +204,7 @@ export class MqttPublisher implements PublishWindowOwner {
     const payloadBytes = packet.payload.length + skipped;
     if (typeof target === "string") {
       if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target, key);
-    } else if ("code" in target) this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, target);
+    } else if ("code" in target) this.#refuse(packet, target.topic, payloadBytes, target);
     else if (conditionalIn(packet, target.topic) !== null)
       this.#refuse(packet, target.topic, payloadBytes, NOT_CONDITIONAL);
     else {
@@ -248,9 +246,9 @@ export class MqttPublisher implements PublishWindowOwner {
     return this.#failed(message, { code, detail });
   }
 
-  onDeadLettered({ topic, payloadBytes }: ReceivedMessage, reason: string): void {
-    this.#client.context.metrics.refused("invalid_payload");
-    logRefused(this.#client, "invalid_payload", { detail: reason, topic, payloadBytes }, "publish_refused");
+  onDeadLettered({ topic, payloadBytes }: ReceivedMessage, { code, detail }: MessageFault): void {
+    this.#client.context.metrics.refused(code);
+    logRefused(this.#client, code, { detail, topic, payloadBytes }, "publish_refused");
   }
 
   /** Sends the acknowledgements of the packets whose commands have completed, and updates the metrics. */
@@ -300,12 +298,14 @@ export class MqttPublisher implements PublishWindowOwner {
    * been rejected, or acknowledged as a duplicate.
    */
   #admit(packet: PublishPacket, topic: string, payloadBytes: number, isOverRate: boolean): boolean {
-    const { qos, packetId } = packet;
     const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
-    if (fault !== null) {
-      this.#refuse(packet, topic, payloadBytes, fault);
-      return false;
-    }
+    if (fault === null) return this.#isNew(packet);
+    this.#refuse(packet, topic, payloadBytes, fault);
+    return false;
+  }
+
+  /** Returns whether to submit a message, or else acknowledges it as a duplicate. */
+  #isNew({ qos, packetId }: PublishPacket): boolean {
     if (qos !== 2 || this.#addReceipt(packetId)) return true;
     this.#window.ackRepeat(packetId);
     this.#applyBackpressure();
@@ -425,6 +425,7 @@ export class MqttPublisher implements PublishWindowOwner {
     const { topic } = target;
     const timing = this.#permittedTiming(target, properties);
     if ("code" in timing) {
+      this.#deleteReceipt(packetId);
       this.#refuse(packet, topic, payload.length, timing);
       return;
     }
@@ -438,7 +439,7 @@ export class MqttPublisher implements PublishWindowOwner {
     this.#applyBackpressure();
   }
 
-  /** Only an acknowledgement of MQTT 5 can tell a client that its payload is invalid. */
+  /** Only an acknowledgement of MQTT 5 can tell a client that its message is refused. */
   #whenInvalid(qos: number): WhenInvalid {
     return qos === 0 || this.level === LEVEL_3_1_1 ? "dead-letter" : "refuse";
   }
@@ -481,10 +482,28 @@ export class MqttPublisher implements PublishWindowOwner {
     if (this.#window.isFull) this.#client.connection.pause(Pause.Publishes);
   }
 
-  #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: Fault): void {
+  /** Handles a message that this node has found to be forbidden or invalid. */
+  #refuse(packet: PublishPacket, topic: string, payloadBytes: number, fault: Fault): void {
+    const { qos, packetId } = packet;
     const type = ackTypeOf(qos);
-    const ack = this.#drop({ type, packetId, topic, payloadBytes }, fault);
-    if (type !== 0 && ack !== "withheld") this.#window.ack(type, packetId, ack);
+    if (this.#whenInvalid(qos) === "refuse" || this.#isForbidden(topic, fault)) {
+      const ack = this.#drop({ type, packetId, topic, payloadBytes }, fault);
+      if (type !== 0) this.#window.ack(type, packetId, ack);
+    } else if (this.#isNew(packet))
+      this.#submitLetter(packet, withoutReplySecret(topic), payloadBytes, fault);
+  }
+
+  #submitLetter(packet: PublishPacket, topic: string, payloadBytes: number, { code, detail }: Fault): void {
+    const { context, access } = this.#client;
+    const message = unfitMessage(messageOf(packet, 0), payloadBytes > context.payloadBytesMax);
+    const settle = this.#window.open(ackTypeOf(packet.qos), packet.packetId, payloadBytes, topic);
+    context.broker.submit(
+      { ...this.#commandOf(packet, topic, message), violation: refusalMark(detail) },
+      (result) => settle(result.kind === "dead-lettered" ? { ...result, code } : result),
+      access.identity,
+      "dead-letter",
+    );
+    this.#applyBackpressure();
   }
 
   /**
@@ -500,33 +519,25 @@ export class MqttPublisher implements PublishWindowOwner {
     }
     // An overloaded node still commits, and may be full of this client's own publishes. Without their acknowledgements,
     // the client would resend the same burst, and be rejected at the same message each time.
-    if (isRecoverable(fault.code) || fault.code === "overloaded") this.#ending ??= fault;
-    else this.#client.fail(fault.code, fault.detail);
+    const endsAtOnce = isUnanswerable(fault.code) || (isTransient(fault.code) && fault.code !== "overloaded");
+    if (endsAtOnce) this.#client.fail(fault.code, fault.detail);
+    else this.#ending ??= fault;
     return "refused";
   }
 
   /**
-   * Counts and logs a rejected message, and returns the response. MQTT 3.1.1 has only positive acknowledgements, so it
-   * gets none, and the client keeps the message. Only a forbidden one is acknowledged (MQTT-3.3.5-2).
+   * Counts and logs a rejected message, and returns the response. MQTT 3.1.1 has only positive acknowledgements, which
+   * a forbidden message may get (MQTT-3.3.5-2).
    */
-  #drop(message: ReceivedMessage, fault: Fault): PublishAck | "withheld" {
-    const { code, detail } = fault;
+  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAck {
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
     const { context, level, connect } = this.#client;
-    const isWithheld = type !== 0 && level === LEVEL_3_1_1 && !this.#isForbidden(topic, fault);
-    if (isWithheld) this.#unacknowledged += 1;
-    const facts = {
-      detail,
-      topic,
-      payloadBytes,
-      ...(isWithheld && { unacknowledged: this.#unacknowledged }),
-    };
-    logRefused(this.#client, code, facts, "publish_refused");
+    logRefused(this.#client, code, { detail, topic, payloadBytes }, "publish_refused");
     if (type === PacketType.Pubrec) this.#deleteReceipt(packetId);
     if (type === 0 || level === LEVEL_3_1_1) {
       context.metrics.dropped(code, 1);
-      return type === 0 || isWithheld ? "withheld" : RECEIVED;
+      return RECEIVED;
     }
     context.metrics.refused(code);
     const reason = reasonFor(type === PacketType.Puback ? "puback" : "pubrec", code);
@@ -536,18 +547,22 @@ export class MqttPublisher implements PublishWindowOwner {
     return { reason, reasonString: connect.wantsProblemInformation && fits ? detail : "" };
   }
 
-  /** Returns whether the access rules forbid a rejected message. Its size is checked before its permission. */
+  /** Returns whether the access rules forbid a rejected message, which may have been rejected before they were asked. */
   #isForbidden(topic: string, { code, outlivesCredentials }: Fault): boolean {
-    if (outlivesCredentials) return false;
-    return code === "not_authorized" || (code === "payload_too_large" && !this.#mayPublish(topic));
+    const { access, id } = this.#client;
+    if (code === "not_authorized") return outlivesCredentials === undefined;
+    if (isReplyTopic(topic))
+      return !access.permissions.mayReply(topic) || !writesAnything(access.permissions);
+    return !access.permissions.mayWrite(nameToAuthorize(topic), id);
   }
 
   /**
    * Returns whether to leave a failed publish unacknowledged, so that the client resends it after
-   * reconnecting. This is done for temporary errors, since a client does not resend after an error code.
+   * reconnecting. This is done for temporary errors, since a client does not resend after an error code. In MQTT
+   * 3.1.1, it is done for every permitted message that is neither stored nor a dead letter.
    */
   #shouldResend(code: MqttRefusalCode): boolean {
-    return isTransient(code) || (this.level === LEVEL_3_1_1 && isRecoverable(code));
+    return isTransient(code) || (this.level === LEVEL_3_1_1 && code !== "not_authorized");
   }
 
   /**
@@ -587,18 +602,12 @@ function messageOf(
  * request, and `$delayed/...`, for a message to publish later. Returns an error for anything else.
  */
 function specialTargetOf(name: string, client: PublishingClient): Target {
-  return isReplyTopic(name) ? name : delayedTopicOf(name, clientWarningLogger(client));
+  if (isReplyTopic(name)) return name;
+  const target = delayedTopicOf(name, clientWarningLogger(client));
+  return "code" in target ? { ...target, topic: printableName(name) } : target;
 }
 
 function ackTypeOf(qos: 0 | 1 | 2): AckType | 0 {
   if (qos === 0) return 0;
   return qos === 1 ? PacketType.Puback : PacketType.Pubrec;
-}
-
-/**
- * Returns a rejected topic name for logging, truncated to the maximum valid length. Returns "" if the packet
- * has only a topic alias.
- */
-function topicForLog({ topicStart, topicEnd }: PublishPacket, bytes: Buffer): string {
-  return bytes.toString("utf8", topicStart, Math.min(topicEnd, topicStart + limits.topicBytesMax));
 }

@@ -109,8 +109,6 @@ interface RefusedFacts {
   readonly filter?: string;
   readonly payloadBytes?: number;
   readonly messages?: number;
-  /** If the message got no acknowledgement, the number of such messages on its connection so far. */
-  readonly unacknowledged?: number;
 }
 
 const REFUSED = {
@@ -141,7 +139,6 @@ export function logRefused(
       code,
       detail: facts.detail,
       topic: facts.topic ?? facts.filter,
-      unacknowledged: facts.unacknowledged,
     },
   );
 }

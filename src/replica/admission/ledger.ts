@@ -13,10 +13,15 @@ const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 const NO_TOPICS: readonly string[] = Object.freeze([]);
 
 /**
- * What becomes of a write that does not match its schema. "dead-letter" is for a publisher that cannot be told, and
- * "accept" for a message that the broker writes on a client's behalf.
+ * What becomes of a write that cannot be stored:
+ *
+ * - "refuse": it fails.
+ * - "dead-letter": it becomes a dead letter, because its publisher cannot be told.
+ * - "refuse-at-once": it fails if `submit` finds that at once, and otherwise becomes a dead letter. This is for a
+ *   publisher that does not wait for the commit.
+ * - "accept": like "refuse", but no schema applies, because the broker writes the message on a client's behalf.
  */
-export type WhenInvalid = "refuse" | "dead-letter" | "accept";
+export type WhenInvalid = "refuse" | "dead-letter" | "refuse-at-once" | "accept";
 
 /**
  * The memory, disk space and quota set aside for one command while it awaits its Raft commit. Later commands

@@ -22,7 +22,7 @@ export function areDeferrable(machine: Machine, entries: readonly { readonly dat
 function isDeferrable(machine: Machine, command: Command): boolean {
   // A publish without a session comes over HTTP, and gets a response whatever its QoS.
   if (command.kind !== "publish" || command.sessionNumber === 0) return false;
-  // An invalid message becomes a dead letter, which is delivered at QoS 1.
-  if (command.violation !== undefined) return false;
+  // A refused message becomes a dead letter, which is delivered at QoS 1.
+  if (command.violation !== undefined || machine.mayBeRefused(command)) return false;
   return command.messages.every((message) => message.qos === 0) && !machine.reactionNeedsSync(command);
 }

@@ -4,6 +4,7 @@
  * so the node can check the commands again and propose them in their old order.
  */
 
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../base/topic-names/topic-name.ts";
 import { decodeEnvelope } from "../../commands/decode.ts";
 import { EnvelopeEncoder } from "../../commands/encode.ts";
 import type { Command } from "../../state-machine/command.ts";
@@ -15,6 +16,8 @@ export interface SchemaCheck {
   readonly revision: number;
   /** Returns the command to propose. It has a `violation` if one of its payloads is invalid. */
   checked(command: Command, whenInvalid: WhenInvalid): Command;
+  /** Marks a write as refused for another reason than a schema, so that it becomes a dead letter. */
+  refused(command: Command, reason: string): Command;
 }
 
 /** Checks a batch's commands against the current schemas, and encodes it again. */
@@ -24,8 +27,13 @@ export function checkAgain(batch: Batch, schemas: SchemaCheck): void {
   );
   const encoder = new EnvelopeEncoder(batch.payload.length);
   encoder.begin(origin, incarnation, deadline, recordsPublishers, schemas.revision);
-  for (const [at, { violation: _, ...command }] of commands.entries())
-    encoder.add(schemas.checked(command, batch.reservations[at]?.whenInvalid ?? "refuse"));
+  for (const [at, marked] of commands.entries()) {
+    const { violation, ...command } = marked;
+    const isRefusedAnyway = violation?.topic === DEAD_TOPIC_OF_SCHEMAS;
+    encoder.add(
+      isRefusedAnyway ? marked : schemas.checked(command, batch.reservations[at]?.whenInvalid ?? "refuse"),
+    );
+  }
   batch.payload = encoder.finish(batch.sequence, timeMs);
   batch.needsOutlivedMark ||= deadline?.hasOutlivedLeader === true;
   batch.schemaRevision = schemas.revision;

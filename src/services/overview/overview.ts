@@ -37,7 +37,7 @@ import {
   slowProblems,
   USER_LIMIT,
 } from "./health/problems.ts";
-import { schemaProblems } from "./health/schemas.ts";
+import { refusedLetterProblems, schemaProblems } from "./health/schemas.ts";
 import { StalledConsumers } from "./health/stalled-consumers.ts";
 import { StoppedDelays } from "./health/stopped-delays.ts";
 import { MemberUrls } from "./members/member-urls.ts";
@@ -214,6 +214,7 @@ export class Overview {
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
       ...schemaProblems(machine().schemas.all(), nowMs, mayRead),
+      ...refusedLetterProblems(machine()),
       ...(isAdmin ? issuerProblems(machine().access) : []),
       ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
     ];

@@ -5,6 +5,7 @@
  */
 
 import { JangadaError } from "../../base/errors.ts";
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../base/topic-names/topic-name.ts";
 import type { NodeBroker } from "../../replica/broker.ts";
 import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.ts";
 import type { LetterPlace } from "../../state-machine/dead-letters/steering.ts";
@@ -68,7 +69,10 @@ function ofLetter({ broker }: FailedJobSearch, letter: StoredMessage, isRedriven
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
   const attempts = Number(origin.get("jangada-attempts"));
   const reason = origin.get("jangada-reason") ?? "";
-  return { ...originalOf(letter, broker.state.calendar), job: null, letter, isRedriven, attempts, reason };
+  const { message, id } = originalOf(letter, broker.state.calendar);
+  // A refused message was never stored, so it has no event id but that of its letter.
+  const ownId = letter.topic.name === DEAD_TOPIC_OF_SCHEMAS ? broker.eventId(letter.position) : id;
+  return { message, id: ownId, job: null, letter, isRedriven, attempts, reason };
 }
 
 function ofJob({ broker, queue }: FailedJobSearch, job: QueuedJob, message: StoredMessage): FailedJob {
@@ -136,6 +140,14 @@ async function* lettersAfter(
   }
 }
 
+/** Yields the dead letters that have been neither redriven nor discarded, in batches. */
+export async function* unhandledLetters(search: FailedJobSearch): AsyncGenerator<readonly StoredMessage[]> {
+  for await (const { letters } of lettersAfter(search, search.queue().lettersAfter, LETTERS_AT_ONCE)) {
+    const queue = search.queue();
+    yield letters.filter(({ position }) => queue.isDead(position));
+  }
+}
+
 /** Returns a page of the queue's dead letters, ordered by position. */
 export async function deadPage<Row>(
   search: FailedJobSearch,
@@ -172,13 +184,13 @@ export interface RedriveForecast {
 /** Reads all of a queue's dead letters, to find out which of them a redrive would deliver. */
 export async function forecastRedrive(search: FailedJobSearch): Promise<RedriveForecast> {
   const { broker } = search;
-  const buriedBefore = search.queue().counts.buried;
+  const buriedBefore = search.queue().counts?.buried ?? 0;
   let deliverable = 0;
   let undeliverable = 0;
   let obstacle: string | null = null;
-  for await (const { letters } of lettersAfter(search, search.queue().lettersAfter, LETTERS_AT_ONCE)) {
+  for await (const letters of unhandledLetters(search)) {
     const queue = search.queue();
-    for (const letter of letters.filter(({ position }) => queue.isDead(position))) {
+    for (const letter of letters) {
       const { message } = originalOf(letter, broker.state.calendar);
       const found = queue.obstacleTo(message, true, broker.nowMs());
       if (found === null) deliverable += 1;
@@ -187,7 +199,7 @@ export async function forecastRedrive(search: FailedJobSearch): Promise<RedriveF
     }
   }
   // The dead letters that were written during the search have not been read, and are not missing either.
-  const { dead, buried } = search.queue().counts;
+  const { dead = 0, buried = 0 } = search.queue().counts ?? {};
   const removed = Math.max(0, dead - (buried - buriedBefore) - deliverable - undeliverable);
   return { deliverable, undeliverable, obstacle, removed };
 }

@@ -38,8 +38,11 @@ export interface JobQueue {
   /** The CLI command that manages such queues, for error messages. */
   readonly command: "consumer" | "share";
   readonly deadTopic: string;
-  /** `buried` counts all dead letters that were written, and `dead` those that are still unhandled. */
-  readonly counts: { readonly buried: number; readonly dead: number };
+  /**
+   * `buried` counts all dead letters that were written, and `dead` those that are still unhandled. It is `null` if
+   * they have to be counted by reading them.
+   */
+  readonly counts: { readonly buried: number; readonly dead: number } | null;
   /** The stream position up to which all dead letters have been redriven or discarded. */
   readonly lettersAfter: number;
   /** Returns whether the dead letter at `position` has been neither redriven nor discarded. */

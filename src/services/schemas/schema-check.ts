@@ -6,6 +6,7 @@ import { type Command, isPatch, type TransactionCommand } from "../../state-mach
 import type { Machine } from "../../state-machine/machine.ts";
 import type { OutgoingMessage } from "../../state-machine/message.ts";
 import { tagAt } from "../../state-machine/records/records.ts";
+import { refusalMark } from "../../state-machine/schemas/commands.ts";
 import { type CheckedWrite, checkedWritesOf } from "../../state-machine/schemas/rules/violations.ts";
 import { JsonFault, mergePatch, readPatch } from "../../state-machine/transactions/merge-patch.ts";
 import { commandAllowance, faultOfMessage, readValidatorScript, Validators } from "./validators.ts";
@@ -44,6 +45,10 @@ export class CommandSchemaCheck implements SchemaCheck {
     return this.#marked(command, checkedWritesOf(command), whenInvalid);
   }
 
+  refused(command: Command, reason: string): Command {
+    return { ...command, violation: refusalMark(reason, this.#bridgeOf(command)) };
+  }
+
   /**
    * Checks the result that a patch has now, and adds the condition that the retained message is still the same. The
    * state machine then merges the same two documents, or fails the condition.
@@ -72,12 +77,14 @@ export class CommandSchemaCheck implements SchemaCheck {
     const fault = this.#firstFault(writes);
     if (fault === null) return command;
     const reason = command.kind === "open-session" ? `the will: ${fault.reason}` : fault.reason;
-    const bridge =
-      command.kind === "receive" ? this.#replica.machine.consumers.byNumber(command.consumer)?.name : "";
-    return {
-      ...command,
-      violation: { ...fault, reason, isDeadLettered: whenInvalid === "dead-letter", bridge: bridge ?? "" },
-    };
+    const isDeadLettered = whenInvalid !== "refuse";
+    return { ...command, violation: { ...fault, reason, isDeadLettered, bridge: this.#bridgeOf(command) } };
+  }
+
+  #bridgeOf(command: Command): string {
+    return (
+      (command.kind === "receive" && this.#replica.machine.consumers.byNumber(command.consumer)?.name) || ""
+    );
   }
 
   #firstFault(writes: readonly Written[]): Fault | null {

@@ -39,17 +39,30 @@ export function discardLetters({ counts, letters }: LetterOwner, head: number): 
   counts.dead = 0;
 }
 
-/** Marks one dead letter as handled. `topic` is the owner's dead-letter topic, if that exists. */
+/** A dead-letter topic, or `undefined` if it does not exist. */
+type DeadTopic = { readonly id: number; readonly newestPosition: number } | undefined;
+
+/** Returns why a dead letter cannot be marked as handled, or `null` if it can. */
+export function faultOfPlace(
+  letters: DeadLetters,
+  topic: DeadTopic,
+  { after, position, topicId }: LetterPlace,
+): CommandResult | null {
+  const isLetter = topic?.id === topicId && after < position && position <= topic.newestPosition;
+  if (!isLetter || !letters.isDead(position)) return JOB_NOT_FOUND;
+  const startsRange = letters.isDead(after);
+  return startsRange && letters.settled.length >= limits.settledRangesMax ? TOO_SCATTERED : null;
+}
+
+/** Marks one dead letter as handled. */
 export function settleLetter(
   { counts, letters }: LetterOwner,
-  topic: { readonly id: number; readonly newestPosition: number } | undefined,
-  { after, position, topicId }: LetterPlace,
+  topic: DeadTopic,
+  place: LetterPlace,
 ): CommandResult {
-  const isLetter = topic?.id === topicId && after < position && position <= topic.newestPosition;
-  if (!isLetter || counts.dead === 0 || !letters.isDead(position)) return JOB_NOT_FOUND;
-  const startsRange = letters.isDead(after);
-  if (startsRange && letters.settled.length >= limits.settledRangesMax) return TOO_SCATTERED;
-  letters.settle({ after, through: position });
+  const fault = counts.dead === 0 ? JOB_NOT_FOUND : faultOfPlace(letters, topic, place);
+  if (fault !== null) return fault;
+  letters.settle({ after: place.after, through: place.position });
   counts.dead -= 1;
   return DONE;
 }

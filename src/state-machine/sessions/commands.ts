@@ -23,6 +23,11 @@ export interface Will extends Omit<OutgoingMessage, "expiresAtMs"> {
    * ends earlier, the will message is published then.
    */
   readonly delaySeconds: number;
+  /**
+   * Why the message cannot be stored, so that it becomes a dead letter. The state machine takes this from the mark
+   * of the command that opens the session, from cluster version 13.
+   */
+  readonly refusal?: string;
 }
 
 /** A topic filter and its subscription options (MQTT 5.0, 3.8.3). */

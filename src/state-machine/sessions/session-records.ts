@@ -6,7 +6,7 @@
  * Each session has one record, which includes its will message and subscriptions:
  *
  *     s/<number>   flags clientId epoch expirySeconds createdAtMs sinceMs openedAt closedAt [node] [endsAtMs]
- *                  [willAtMs] [will] count subscription...
+ *                  [willAtMs] [will] [will's refusal] count subscription...
  *     will         flags topic contentType expirySeconds delaySeconds properties payload
  *     subscription flags filter since end [share source] [subscriptionId]
  *
@@ -63,7 +63,9 @@ const SESSION_WILL = 8;
 const SESSION_WILL_WAITS = 16;
 /** Added in cluster version 10, without a new format version. */
 const SESSION_LACKS_EXPIRY = 32;
-const SESSION_BITS = 63;
+/** Added in cluster version 13, without a new format version. */
+const SESSION_WILL_REFUSED = 64;
+const SESSION_BITS = 127;
 
 const SUBSCRIPTION_SHARE = 64;
 const SUBSCRIPTION_ID = 128;
@@ -91,6 +93,7 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
       (owner === null ? 0 : SESSION_OWNED) |
       (endsAtMs === 0 ? 0 : SESSION_ENDS) |
       (will === null ? 0 : SESSION_WILL) |
+      (will?.refusal === undefined ? 0 : SESSION_WILL_REFUSED) |
       (willAtMs === 0 ? 0 : SESSION_WILL_WAITS) |
       (session.lacksExpiry ? SESSION_LACKS_EXPIRY : 0),
   );
@@ -105,6 +108,7 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   if (endsAtMs !== 0) writer.varint(endsAtMs);
   if (willAtMs !== 0) writer.varint(willAtMs);
   if (will !== null) encodeWill(writer, will);
+  if (will?.refusal !== undefined) writer.text(will.refusal);
   writeIdentity(writer, session.identity);
   writer.varint(session.subscriptions.length);
   for (const subscription of session.subscriptions) {
@@ -134,6 +138,8 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   if ((flags & SESSION_ENDS) !== 0) session.endsAtMs = reader.varint();
   if ((flags & SESSION_WILL_WAITS) !== 0) session.willAtMs = reader.varint();
   if ((flags & SESSION_WILL) !== 0) session.will = decodeWill(reader);
+  if ((flags & SESSION_WILL_REFUSED) !== 0 && session.will !== null)
+    session.will = { ...session.will, refusal: reader.text() };
   const identity = version === RECORD_VERSION_ACCESS ? readIdentity(reader) : OPEN_IDENTITY;
   // The sessions of a cluster without access control share one object, which saves memory.
   session.identity = identity.by === "open" ? OPEN_IDENTITY : identity;

@@ -27,13 +27,14 @@ it.each([
   ["--max-payload-bytes", { payload: Buffer.alloc(1_025) }],
   ["its properties", { properties: Buffer.alloc(limits.messagePropertiesBytesMax + 1) }],
 ])(
-  "a message that can never be stored is rejected and counted, with an error that mentions %s",
+  "a message that can never be stored becomes a dead letter, with an error that mentions %s",
   async (words, more) => {
     const node = await linked();
     node.link.bring("bad", more);
     node.link.bring("good");
     await node.run();
-    expect([node.link.acknowledged, node.messages.map(text)]).toEqual([["rejected bad", "good"], ["good"]]);
+    expect(node.link.acknowledged).toEqual(["bad", "good"]);
+    expect(node.messages.map(({ topic }) => topic.name)).toEqual(["$dead/$schema", "jobs/good"]);
     expect(node.consumer).toMatchObject({
       counts: { refused: 1 },
       lastError: { message: expect.stringContaining(words) },

@@ -64,9 +64,9 @@ export class PlayedLink implements BridgeLink {
   }
 
   bring(body: string, more: Partial<LinkMessage> = {}): void {
-    this.listener.received(linkMessage(body, more), (isRejected) =>
-      this.acknowledged.push(isRejected ? `rejected ${body}` : body),
-    );
+    this.listener.received(linkMessage(body, more), () => {
+      this.acknowledged.push(body);
+    });
   }
 }
 

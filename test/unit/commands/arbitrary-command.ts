@@ -40,6 +40,8 @@ const text = fc.oneof(
   fc.string({ minLength: 60, maxLength: 200 }),
 );
 
+const letterPlace = fc.record({ after: safeNumber, position: safeNumber, topicId: safeNumber });
+
 const fewTopics = fc.constantFrom("a", "a/b", "praça/1", "x".repeat(63), "x".repeat(64), "x".repeat(65), "");
 
 const outgoingMessage: fc.Arbitrary<OutgoingMessage> = fc.record({
@@ -556,6 +558,25 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     }),
     weight: 1,
   },
+  {
+    arbitrary: fc.oneof(
+      fc.record({
+        kind: fc.constant("redrive-refused"),
+        place: letterPlace,
+        topic: text,
+        message: outgoingMessage,
+        publisher: fc.option(fc.record({ kind: fc.constant("client"), user: text, clientId: text })),
+        autoCreate: fc.boolean(),
+      }),
+      fc.record({
+        kind: fc.constant("discard-refused"),
+        place: fc.option(letterPlace),
+        copy: fc.option(fc.record({ payload, contentType: text, properties })),
+      }),
+      fc.record({ kind: fc.constant("mark-refusals"), isFull: fc.boolean() }),
+    ),
+    weight: 3,
+  },
   { arbitrary: fc.record({ kind: fc.constant("admit-edge"), name: text }), weight: 1 },
   {
     arbitrary: fc.record({
@@ -568,8 +589,8 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
 
 const violation = fc.record({ topic: text, reason: text, isDeadLettered: fc.boolean(), bridge: text });
 const markedCommand = fc
-  .tuple(anyCommand, violation)
-  .map(([command, violation]): Command => ({ ...command, violation }));
+  .tuple(anyCommand, fc.record({ violation, cannotBeTold: fc.constant(true) }, { requiredKeys: [] }))
+  .map(([command, marks]): Command => ({ ...command, ...marks }));
 
 export const anyEnvelope: fc.Arbitrary<Envelope> = fc.record(
   {

@@ -41,7 +41,7 @@ class Home {
     driver.apply({ kind: "adopt-behaviour", clusterVersion: BASE_FORMAT_VERSION });
     this.broker = new LocalBroker({
       scheduler: systemScheduler,
-      schemas: { revision: 0, checked: (command) => command },
+      schemas: { revision: 0, checked: (command) => command, refused: (command) => command },
       replica: {
         accessEvents: new AccessEvents(),
         get machine() {

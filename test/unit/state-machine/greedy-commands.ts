@@ -193,6 +193,10 @@ export class Greedy {
       kind: "change-access",
       changes: many(20, () => ({ op: "grant", to: "other", right: "read", filter: `x/${this.#next()}` })),
     }),
+    // These need a stored dead letter, and then grow the state like a publish.
+    "redrive-refused": null,
+    "discard-refused": null,
+    "mark-refusals": null,
     "change-schemas": () => ({
       kind: "change-schemas",
       set: [{ filter: `checked/${this.#next()}`, text: JSON.stringify({ title: "x".repeat(100) }) }],

@@ -19,7 +19,7 @@ export const countOfProblems = (count: number): string => (count === 1 ? "1 prob
  * links such a problem to its page. `OF_CLIENT` does the same for clients.
  */
 const OF_CONSUMER =
-  /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*|slow_share|share_.*)$/;
+  /^(?:bridge_down|endpoint_down|dead_letters|refused_publishes|slow_consumer|consumer_.*|slow_share|share_.*)$/;
 const OF_CLIENT = /^(?:flooding_client|slow_client|shared_client_id)$/;
 
 function pageOf({ kind, subject, edge, node }: Problem): string | undefined {

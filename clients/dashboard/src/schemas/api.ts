@@ -11,8 +11,8 @@ const addressOf = (query: Record<string, string>): string => `schemas?${new URLS
 export const readSchemas = async (query: Record<string, string>): Promise<readonly Api.TopicSchema[]> =>
   (await read<Api.TopicSchemas>(addressOf(query))).schemas;
 
-export const setSchema = ({ filter, schema }: Draft): Promise<unknown> =>
-  request("PUT", addressOf({ filter }), schema);
+export const setSchema = ({ filter, schema }: Draft, force: boolean): Promise<unknown> =>
+  request("PUT", addressOf({ filter, force: String(force) }), schema);
 
 export const removeSchema = (filter: string): Promise<Unchanged | undefined> =>
   unlessGone(request("DELETE", addressOf({ filter })), "schema_not_found", `${filter} has no schema`);

@@ -78,7 +78,9 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
     if (typeof draft === "string") return setTried(draft);
     const trial = await firstTrialPage(draft);
     const replaced = saved === undefined ? await readSchemas({ filter: draft.filter }) : [];
-    const [waiting] = waitingExamples(trial);
+    const examples = waitingExamples(trial);
+    const delayed = examples.find(({ kind }) => kind === "delayed");
+    const waiting = delayed ?? examples[0];
     assertConfirmed(value, draft, [
       replaced.length > 0 ? "This replaces the schema that the filter has." : "",
       ...trial.warnings.map((warning) => `Warning: ${warning}.`),
@@ -86,7 +88,7 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
         ? ""
         : `Some messages that were accepted earlier do not match, and are still delivered, such as ${exampleText(waiting)}.`,
     ]);
-    await setSchema(draft);
+    await setSchema(draft, delayed !== undefined);
     close();
     await runAction(async () => onChanged(), `set the schema for ${draft.filter}`);
   };

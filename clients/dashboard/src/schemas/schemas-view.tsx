@@ -1,7 +1,9 @@
 /** The Schemas tab: each schema with the count and the last of its refusals. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.ts";
+import { DEAD_TOPIC_OF_SCHEMAS, REFUSED_QUEUE } from "../../../../src/base/topic-names/topic-name.ts";
 import type * as Api from "../../../js/src/wire.ts";
 import { Time } from "../clients/parts.tsx";
 import { ConfirmButton } from "../confirm-button.tsx";
@@ -19,7 +21,6 @@ import { SchemaButton } from "./schema-dialog.tsx";
 import { CheckButton } from "./trial.tsx";
 
 const POLL_INTERVAL_MS = 5_000;
-const DEAD_LETTERS = "$dead/$schema";
 
 const load = (): Promise<readonly Api.TopicSchema[]> => readSchemas({ consistency: "local" });
 
@@ -124,10 +125,10 @@ export function SchemasView({ identity }: ViewProps): VNode {
       <p class="hint schemas-note">
         A payload must match the JSON Schema with the most specific filter for its topic, or it is refused. If
         its publisher cannot be told, as at QoS 0, it is kept as a dead letter in{" "}
-        {mayReadTopic(identity, DEAD_LETTERS) ? (
-          <a href={hashOf("topics", { topic: DEAD_LETTERS })}>{DEAD_LETTERS}</a>
+        {mayReadTopic(identity, DEAD_TOPIC_OF_SCHEMAS) ? (
+          <a href={hashOf("work", { consumer: REFUSED_QUEUE })}>{DEAD_TOPIC_OF_SCHEMAS}</a>
         ) : (
-          <code>{DEAD_LETTERS}</code>
+          <code>{DEAD_TOPIC_OF_SCHEMAS}</code>
         )}
         .
       </p>

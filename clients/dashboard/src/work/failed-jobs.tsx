@@ -1,9 +1,11 @@
 /** The lists of a consumer's or a group's failed jobs: those that are still being retried, and the dead letters. */
+
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatCount, formatNumber } from "../../../../common/format.ts";
 import { describePublisher } from "../../../../src/base/texts/publisher-text.ts";
+import { REFUSED_QUEUE } from "../../../../src/base/topic-names/topic-name.ts";
 import { ConfirmButton } from "../confirm-button.tsx";
 import { deadTopicOf, type FailedJob, work } from "../consumers/api.ts";
 import { ago, spanOf, usePaged } from "../consumers/parts.tsx";
@@ -94,6 +96,59 @@ export function DeadLetters({
   );
 }
 
+/** The dead letters of publishes that could not be stored. Unless `isAlone`, it shows nothing while there are none. */
+export function RefusedLetters({
+  identity,
+  isAlone,
+}: {
+  readonly identity: Identity;
+  readonly isAlone: boolean;
+}): VNode | null {
+  const name = REFUSED_QUEUE;
+  const runAction = useRunAction();
+  const mayAct = mayManage(identity);
+  const load = useCallback((cursor: string) => work.failedJobs(name, "dead", cursor, mayAct), [mayAct]);
+  const { result, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
+  const isEmpty = isFirst && !result?.rows.length;
+  if (isEmpty && failure === null && !isAlone) return null;
+  const act = (task: () => Promise<unknown>, done: string): Promise<void> =>
+    runAction(task, done).then(refresh);
+  return (
+    <section aria-labelledby="refused-letters">
+      <div class="bar">
+        <h2 id="refused-letters">Refused publishes</h2>
+        {!isEmpty && mayAct && (
+          <div class="row">
+            <ConfirmButton
+              label="Discard all"
+              question="Discard all refused publishes? They cannot be redriven afterwards."
+              onConfirm={() => act(() => work.discard(name), "discarded the refused publishes")}
+            />
+            <button
+              type="button"
+              class="primary"
+              onClick={() => act(() => work.redrive(name), "the refused publishes are stored")}
+            >
+              Redrive all
+            </button>
+          </div>
+        )}
+      </div>
+      <p class="hint">
+        {isEmpty && result && "There are none. "}A message that cannot be stored becomes a dead letter here,
+        if its publisher cannot be told. A redrive publishes it.
+      </p>
+      {failure !== null && <p class="failure">{failure}</p>}
+      <ol class="letters">
+        {result?.rows.map((job) => (
+          <Job key={job.letterId} name={name} job={job} onChanged={mayAct ? refresh : null} />
+        ))}
+      </ol>
+      {pager}
+    </section>
+  );
+}
+
 interface ListProps {
   /** The name of the consumer or the group. */
   readonly name: string;
@@ -145,7 +200,8 @@ function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }):
       <div class="letter-head">
         <Name text={topic} href={hashOf("topics", { topic })} />
         <small>
-          {formatCount(attempts, "attempt")}, {whenText(job)}, {formatBytes(bytes)}
+          {name !== REFUSED_QUEUE && `${formatCount(attempts, "attempt")}, `}
+          {whenText(job)}, {formatBytes(bytes)}
         </small>
       </div>
       <p class="failure">
@@ -182,7 +238,7 @@ function JobActions({ name, job, onChanged }: ListProps & { readonly job: Failed
     <div class="row">
       <ConfirmButton
         label="Discard"
-        question={`Discard the message ${id} of ${topic}? ${name} will not deliver it again.`}
+        question={`Discard the message ${id} of ${topic}? ${name === REFUSED_QUEUE ? "It cannot be redriven afterwards" : `${name} will not deliver it again`}.`}
         onConfirm={() => act("discard", `discarded ${id}`)}
       />
       {state !== "open" && (

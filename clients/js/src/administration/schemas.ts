@@ -1,11 +1,18 @@
 /** Manages the JSON Schemas with which the cluster validates payloads. */
 
 import { JangadaError } from "../base/errors.ts";
-import { refuse } from "../base/options.ts";
+import { checkOptions, refuse } from "../base/options.ts";
 import { shaped } from "../base/shape.ts";
 import { checkedTopics, type Schema, type TopicDeclaration } from "../messages/schema.ts";
 import type { Request } from "../requests/exchange.ts";
-import { awaitRemoval, type Cancellable, json, rowsIn, type Send, signalOf } from "../requests/managing.ts";
+import {
+  awaitRemoval,
+  CANCELLABLE,
+  type Cancellable,
+  json,
+  rowsIn,
+  type Send,
+} from "../requests/managing.ts";
 import type * as Wire from "../wire.ts";
 
 /** The JSON Schema of a topic filter, with the count and the last of the publishes that it has refused. */
@@ -15,6 +22,11 @@ export interface SchemaChange extends Wire.SchemaChange {}
 
 /** The result of trying a schema on the stored messages. */
 export interface SchemaTrial extends Omit<Wire.SchemaTrial, "next"> {}
+
+export interface SchemaChangeOptions extends Cancellable {
+  /** Makes the change even if waiting delayed messages or schedules do not match. It otherwise throws `schema_conflict`. */
+  readonly force?: boolean | undefined;
+}
 
 /** A JSON Schema, or a Standard Schema that can be converted to one. */
 export type SchemaSource = Schema | object | boolean;
@@ -43,20 +55,25 @@ export class Schemas {
    * and leaves the schemas of other filters as they are. Throws `invalid_schema`, and sets none, if one has no JSON
    * Schema or the cluster cannot use it.
    */
-  async apply(topics: TopicDeclaration, options: Cancellable = {}): Promise<SchemaChange> {
-    const signal = signalOf("schemas.apply", options);
+  async apply(topics: TopicDeclaration, options: SchemaChangeOptions = {}): Promise<SchemaChange> {
+    const signal = checkedSignal("schemas.apply", options);
     const declared = checkedTopics(topics) ?? refuse("schemas.apply needs the result of defineTopics");
     const schemas = Object.entries(declared.schemas).map(([filter, schema]) => ({
       filter,
       schema: converted(filter, schema),
     }));
-    return this.#change({ method: "POST", ...json({ schemas }), signal });
+    return this.#change({ method: "POST", query: { force: options.force }, ...json({ schemas }), signal });
   }
 
   /** Creates or replaces the schema of a filter. It changes no stored message. Throws `invalid_schema`. */
-  async set(filter: string, schema: SchemaSource, options: Cancellable = {}): Promise<SchemaChange> {
-    const signal = signalOf("schemas.set", options);
-    return this.#change({ method: "PUT", query: { filter }, ...bodyOf(filter, schema), signal });
+  async set(filter: string, schema: SchemaSource, options: SchemaChangeOptions = {}): Promise<SchemaChange> {
+    const signal = checkedSignal("schemas.set", options);
+    return this.#change({
+      method: "PUT",
+      query: { filter, force: options.force },
+      ...bodyOf(filter, schema),
+      signal,
+    });
   }
 
   /** Returns the schemas, sorted by filter. */
@@ -94,9 +111,14 @@ export class Schemas {
   }
 
   /** Removes the schema of a filter. Its topics fall back to the next matching schema. Throws `schema_not_found`. */
-  async remove(filter: string, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("schemas.remove", options, "removes");
-    const removal = this.#send({ method: "DELETE", path: "schemas", query: { filter }, signal });
+  async remove(filter: string, options: SchemaChangeOptions = {}): Promise<void> {
+    const signal = checkedSignal("schemas.remove", options, "removes");
+    const removal = this.#send({
+      method: "DELETE",
+      path: "schemas",
+      query: { filter, force: options.force },
+      signal,
+    });
     await awaitRemoval(removal, "schema_not_found");
   }
 
@@ -104,6 +126,15 @@ export class Schemas {
     const response = await this.#send({ ...request, path: "schemas" });
     return shaped<SchemaChange>(response, { changed: "object", warnings: "object" });
   }
+}
+
+function checkedSignal(
+  call: string,
+  options: SchemaChangeOptions,
+  effect?: "removes",
+): AbortSignal | undefined {
+  checkOptions(call, options, { ...CANCELLABLE, force: "true or false" }, effect);
+  return options.signal;
 }
 
 function bodyOf(filter: string, source: SchemaSource): Pick<Request, "headers" | "body"> {

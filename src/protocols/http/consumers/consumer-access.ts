@@ -3,7 +3,7 @@ import * as z from "zod";
 import { quoted } from "../../../../common/format.ts";
 import type { Identity } from "../../../base/access/model.ts";
 import { JangadaError } from "../../../base/errors.ts";
-import { isConsumerName } from "../../../base/topic-names/topic-name.ts";
+import { isConsumerName, REFUSED_QUEUE } from "../../../base/topic-names/topic-name.ts";
 import type { Gate } from "../../../services/security/gate.ts";
 import { type Consumer, mayPull, permissionsOfUser } from "../../../state-machine/consumers/consumer-view.ts";
 import { accessError, assertMet } from "../access/requirement.ts";
@@ -11,18 +11,26 @@ import type { HttpContext } from "../context.ts";
 
 type Context = Pick<HttpContext, "broker" | "cluster" | "consumers" | "gate">;
 
+/** This does not say "consumer", because webhooks, notifications and bridges have such names too. */
+const NAME_RULE =
+  "a name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit";
+
 /** The schema of the path parameters for routes under /consumers/:name. */
 export const consumerParams = {
   name: z
     .string()
-    // The message does not say "consumer", because webhooks, notifications and bridges have such names too.
-    .refine(
-      isConsumerName,
-      "a name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit",
-    )
+    .refine(isConsumerName, NAME_RULE)
     .describe(
       "The consumer's name: 1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit.",
     ),
+};
+
+/** Like `consumerParams`, for the routes of failed jobs and dead letters. */
+export const queueParams = {
+  name: z
+    .string()
+    .refine((name) => name === REFUSED_QUEUE || isConsumerName(name), NAME_RULE)
+    .describe("The consumer's name, or `$schema` for the dead letters of refused publishes."),
 };
 
 /** Returns the error for a client that is no worker. It is the same whether or not the consumer exists. */

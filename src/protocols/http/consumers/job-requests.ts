@@ -1,4 +1,5 @@
 /** Handles the requests that list, show, redrive and discard the failed jobs of a consumer or a shared subscription. */
+
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { Identity } from "../../../base/access/model.ts";
@@ -10,6 +11,7 @@ import {
   findJob,
   isQueued,
   placeOf,
+  unhandledLetters,
 } from "../../../services/queues/failed-jobs.ts";
 import type { JobAction, LetterTarget } from "../../../services/queues/job-queue.ts";
 import { assertMaySeePublishers } from "../access/publisher-permission.ts";
@@ -18,6 +20,7 @@ import { type HttpContext, submitAsAdmin } from "../context.ts";
 import { envelopeJson, envelopeSchema } from "../message/envelope.ts";
 import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest } from "../request/query.ts";
 import { type JobJson, jobJson, jobSchema } from "./job-json.ts";
+import { obstacleIn } from "./refused-redrive.ts";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 /** The maximum number of failed messages that one page lists. It is low because each can take 20 KB as JSON. */
@@ -95,8 +98,11 @@ function isNotFound(error: unknown): boolean {
 
 function assertDeliverable({ broker, queue }: FailedJobSearch, { id, message, letter }: FailedJob): void {
   const obstacle = queue().obstacleTo(message, letter !== null, broker.nowMs());
-  if (obstacle !== null)
-    throw new JangadaError("job_undeliverable", `${id} was not redriven, because ${obstacle}`);
+  if (obstacle !== null) throw undeliverable(id, obstacle);
+}
+
+function undeliverable(id: string, obstacle: string): JangadaError {
+  return new JangadaError("job_undeliverable", `${id} was not redriven, because ${obstacle}`);
 }
 
 async function targetOf(search: FailedJobSearch, found: FailedJob): Promise<number | LetterTarget> {
@@ -128,7 +134,10 @@ export async function steerJob(
       return json;
     }
     const target = await targetOf(search, found);
-    await submitAsAdmin(context, request, search.queue().steer(action, target));
+    await submitAsAdmin(context, request, search.queue().steer(action, target)).catch((error: unknown) => {
+      const obstacle = obstacleIn(error);
+      throw obstacle === null ? error : undeliverable(found.id, obstacle);
+    });
     return json;
   };
   const found = await find();
@@ -147,8 +156,9 @@ export async function discardAll(
   request: IncomingMessage,
   search: FailedJobSearch,
 ): Promise<{ discarded: number }> {
-  const queue = search.queue();
-  const discarded = queue.counts.dead;
-  await submitAsAdmin(context, request, queue.steer("discard", "letters"));
+  const { counts } = search.queue();
+  let discarded = counts?.dead ?? 0;
+  if (counts === null) for await (const letters of unhandledLetters(search)) discarded += letters.length;
+  await submitAsAdmin(context, request, search.queue().steer("discard", "letters"));
   return { discarded };
 }

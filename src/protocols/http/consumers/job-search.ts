@@ -2,11 +2,14 @@
  * Searches the failed jobs of a consumer or a shared subscription for an HTTP request, and reports those that a
  * redrive cannot deliver.
  */
+
 import type { FastifyReply } from "fastify";
 import { formatCount } from "../../../../common/format.ts";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import { JangadaError } from "../../../base/errors.ts";
+import { REFUSED_QUEUE } from "../../../base/topic-names/topic-name.ts";
 import { queueOfConsumer } from "../../../services/consumers/failed-jobs.ts";
+import { queueOfRefusals } from "../../../services/consumers/refused-letters.ts";
 import type { FailedJobSearch, RedriveForecast } from "../../../services/queues/failed-jobs.ts";
 import type { JobQueue } from "../../../services/queues/job-queue.ts";
 import type { HttpContext } from "../context.ts";
@@ -19,6 +22,7 @@ export function searchOf(
   context: HttpContext,
   { params: { name }, reply }: { readonly params: { readonly name: string }; readonly reply: Reply },
 ): FailedJobSearch {
+  if (name === REFUSED_QUEUE) return searchIn(context, reply, () => queueOfRefusals(context));
   const { consumers } = context;
   const number = consumers.byName(name)?.number;
   return searchIn(context, reply, () => {

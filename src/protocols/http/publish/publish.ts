@@ -357,11 +357,11 @@ export class PublishRoute {
       else {
         const write = commandOf(command, exchange, identity, this.#context);
         // A client that asked for no acknowledgement still has to learn that its payload is invalid.
-        isAwaited ||= !this.#context.broker.matchesSchemas(write, identity);
+        isAwaited ||= this.#context.broker.schemaFaultOf(write, identity) !== null;
         const done = (result: CommandResult): void =>
           this.#done(exchange, identity, payloadBytes, result, isAwaited);
         if (write.kind === "reply") submitReply(this.#context, write, done, identity);
-        else this.#context.broker.submit(write, done, identity, isAwaited ? "refuse" : "dead-letter");
+        else this.#context.broker.submit(write, done, identity, isAwaited ? "refuse" : "refuse-at-once");
       }
       if (isAwaited || response.headersSent) return;
       this.#send(exchange, 202, "", false);

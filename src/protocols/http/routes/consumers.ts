@@ -2,10 +2,12 @@
  * The /consumers routes, which list, create, update and delete consumers. The routes with which clients pull
  * and acknowledge a consumer's messages are in pull.ts.
  */
+
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { REFUSED_QUEUE } from "../../../base/topic-names/topic-name.ts";
 import { forecastRedrive } from "../../../services/queues/failed-jobs.ts";
 import type { PutConsumerCommand } from "../../../state-machine/command.ts";
 import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.ts";
@@ -13,7 +15,13 @@ import { rotateSecret } from "../../webhook/destination.ts";
 import { sendTestMessage } from "../../webhook/test-message.ts";
 import { assertMet } from "../access/requirement.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
-import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.ts";
+import {
+  consumerOfWorker,
+  consumerParams,
+  mayMonitor,
+  notFound,
+  queueParams,
+} from "../consumers/consumer-access.ts";
 import { type ConsumerJson, consumerJson, consumerSchema, countWaiting } from "../consumers/consumer-json.ts";
 import {
   addressesOf,
@@ -31,6 +39,7 @@ import {
   testSchema,
 } from "../consumers/consumer-settings.ts";
 import { redriveFailure, searchOf } from "../consumers/job-search.ts";
+import { redriveRefused } from "../consumers/refused-redrive.ts";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.ts";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
 import { startPositionOf } from "../stream/start-position.ts";
@@ -278,7 +287,7 @@ export const consumerRoutes: readonly Route[] = [
     summary: "Redrives a consumer's dead letters, so that they are delivered again",
     requires: "admin",
     atOnce: limits.httpReadsAtOnce,
-    params: consumerParams,
+    params: queueParams,
     response: {
       status: 200,
       description: "The number of redriven dead letters. The consumer can deliver all of them.",
@@ -287,7 +296,14 @@ export const consumerRoutes: readonly Route[] = [
     errors: ["job_undeliverable", ...CHANGE_ERRORS],
     async handle(call, context) {
       const { name } = call.params;
-      const forecast = await forecastRedrive(searchOf(context, call));
+      const search = searchOf(context, call);
+      if (name === REFUSED_QUEUE) {
+        const done = await redriveRefused(context, call.request, search);
+        const failure = redriveFailure(done);
+        if (failure !== null) throw failure;
+        return { redriven: done.deliverable };
+      }
+      const forecast = await forecastRedrive(search);
       const failure = redriveFailure(forecast);
       if (failure !== null && forecast.deliverable === 0) throw failure;
       const { redriven } = await change(context, call.request, name, (before) => {

@@ -161,7 +161,7 @@ export const groupJobRoutes: readonly Route[] = [
       const failure = redriveFailure(forecast);
       if (failure !== null && forecast.deliverable === 0) throw failure;
       const queue = search.queue();
-      const redriven = queue.counts.dead;
+      const redriven = forecast.deliverable;
       await submitAsAdmin(context, call.request, queue.steer("redrive", "letters"));
       if (failure !== null) throw failure;
       return { redriven };

@@ -8,7 +8,7 @@ import { deadPage, failingPage } from "../../../services/queues/failed-jobs.ts";
 import { deadTopicOf } from "../../../state-machine/consumers/consumer-view.ts";
 import { publisherQuery } from "../access/publisher-permission.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
-import { consumerParams } from "../consumers/consumer-access.ts";
+import { queueParams } from "../consumers/consumer-access.ts";
 import {
   assertMayListLetters,
   discardAll,
@@ -25,7 +25,7 @@ import { type Route, route, WRITE_ERRORS } from "./route.ts";
 
 const ACT_ERRORS = ["consumer_not_found", ...WRITE_ERRORS] as const;
 
-const jobParams = { ...consumerParams, ...jobIdParams };
+const jobParams = { ...queueParams, ...jobIdParams };
 
 function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
   return route({
@@ -53,7 +53,7 @@ export const jobRoutes: readonly Route[] = [
     tag: "consumers",
     summary: "Lists a consumer's failed jobs that will be retried",
     requires: "admin",
-    params: consumerParams,
+    params: queueParams,
     query: { ...pageQuery, ...publisherQuery },
     response: JOB_RESPONSES.page,
     errors: ["consumer_not_found", "no_leader"],
@@ -68,7 +68,7 @@ export const jobRoutes: readonly Route[] = [
     summary:
       "Lists a consumer's dead letters that have not been redriven or discarded; requires permission to read $dead/NAME",
     requires: "admission",
-    params: consumerParams,
+    params: queueParams,
     query: { ...pageQuery, consistency, ...publisherQuery },
     response: JOB_RESPONSES.page,
     errors: ["not_authorized", "consumer_not_found", "no_leader"],
@@ -108,7 +108,7 @@ export const jobRoutes: readonly Route[] = [
     tag: "consumers",
     summary: "Permanently discards all of a consumer's dead letters; redriven jobs are not affected",
     requires: "admin",
-    params: consumerParams,
+    params: queueParams,
     response: JOB_RESPONSES.discarded,
     errors: ACT_ERRORS,
     handle: (call, context) => discardAll(context, call.request, searchOf(context, call)),

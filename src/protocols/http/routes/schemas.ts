@@ -6,6 +6,8 @@ import { systemScheduler } from "../../../../common/scheduler.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SchemaTrial, STORED_KINDS } from "../../../services/schemas/trial.ts";
 import { compileNew, newCompiler } from "../../../services/schemas/validators.ts";
+import { assertWaitingMatch } from "../../../services/schemas/waiting-messages.ts";
+import type { ChangeSchemasCommand } from "../../../state-machine/schemas/commands.ts";
 import type { Refusal } from "../../../state-machine/schemas/schemas.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
@@ -17,6 +19,13 @@ const filter = z
   .string("?filter= is missing: /schemas?filter=trucks/%2B/position")
   .min(1, "?filter= is empty; the # of a filter is written %23")
   .describe("The schema's topic filter. Encode `+` as `%2B`, and `#` as `%23`.");
+
+const force = z
+  .boolean()
+  .default(false)
+  .describe(
+    "Makes the change even if waiting delayed messages or schedules do not match. They are still published.",
+  );
 
 const jsonSchema = z
   .unknown()
@@ -91,11 +100,27 @@ const WITH_SCHEMA = {
   bodyBytesMax: ONE_BODY_BYTES_MAX,
   bodyEntries: () => entryLimit(BODY_OBJECTS_MAX, "so set fewer or smaller schemas at once"),
 } as const;
-const SET_ERRORS = ["invalid_filter", "invalid_schema", "too_many_schemas", ...WRITE_ERRORS] as const;
+const CHANGE_ERRORS = ["schema_conflict", ...WRITE_ERRORS] as const;
+const SET_ERRORS = ["invalid_filter", "invalid_schema", "too_many_schemas", ...CHANGE_ERRORS] as const;
+
+interface ChangeCall {
+  readonly request: IncomingMessage;
+  readonly query: { readonly force: boolean };
+}
+
+/** Call this after a read barrier, so that it sees the delayed messages that were accepted before the request. */
+async function change(
+  context: HttpContext,
+  { request, query }: ChangeCall,
+  command: ChangeSchemasCommand,
+): Promise<void> {
+  if (!query.force) await assertWaitingMatch(context.broker.state, command);
+  await submitAsAdmin(context, request, command);
+}
 
 async function setSchemas(
   context: HttpContext,
-  request: IncomingMessage,
+  call: ChangeCall,
   given: readonly { readonly filter: string; readonly schema: unknown }[],
 ): Promise<Json<typeof changeSchema>> {
   const set = given.map(({ filter, schema }) => ({ filter, text: JSON.stringify(schema) }));
@@ -110,10 +135,10 @@ async function setSchemas(
     .filter(({ filter, text }) => schemas.get(filter)?.text !== text)
     .map(({ filter }) => filter);
   context.audit.note(
-    request,
+    call.request,
     changed.map((filter) => `set schema ${filter}`),
   );
-  await submitAsAdmin(context, request, { kind: "change-schemas", set, remove: [] });
+  await change(context, call, { kind: "change-schemas", set, remove: [] });
   return { changed, warnings };
 }
 
@@ -174,7 +199,7 @@ export const schemaRoutes: readonly Route[] = [
     method: "PUT",
     path: "/schemas",
     summary: "Creates or replaces the schema for a topic filter",
-    query: { filter },
+    query: { filter, force },
     body: jsonSchema,
     response: {
       status: 200,
@@ -182,8 +207,7 @@ export const schemaRoutes: readonly Route[] = [
       body: changeSchema,
     },
     errors: SET_ERRORS,
-    handle: ({ query: { filter }, body: schema, request }, context) =>
-      setSchemas(context, request, [{ filter, schema }]),
+    handle: (call, context) => setSchemas(context, call, [{ filter: call.query.filter, schema: call.body }]),
   }),
 
   route({
@@ -192,6 +216,7 @@ export const schemaRoutes: readonly Route[] = [
     method: "POST",
     path: "/schemas",
     summary: "Creates or replaces several schemas atomically, and leaves the others as they are",
+    query: { force },
     body: z
       .strictObject({
         schemas: z.array(z.strictObject({ filter: z.string(), schema: jsonSchema })).max(limits.schemasMax),
@@ -204,7 +229,7 @@ export const schemaRoutes: readonly Route[] = [
       body: changeSchema,
     },
     errors: SET_ERRORS,
-    handle: ({ body: { schemas }, request }, context) => setSchemas(context, request, schemas),
+    handle: (call, context) => setSchemas(context, call, call.body.schemas),
   }),
 
   route({
@@ -214,12 +239,14 @@ export const schemaRoutes: readonly Route[] = [
     tag: "topics",
     summary: "Removes a schema; its topics fall back to the next matching schema, if there is one",
     requires: "admin",
-    query: { filter },
+    query: { filter, force },
     response: NO_CONTENT,
-    errors: ["schema_not_found", ...WRITE_ERRORS],
-    async handle({ query: { filter }, request }, context) {
-      context.audit.note(request, [`remove schema ${filter}`]);
-      await submitAsAdmin(context, request, { kind: "change-schemas", set: [], remove: [filter] });
+    errors: ["schema_not_found", ...CHANGE_ERRORS],
+    async handle(call, context) {
+      const { filter } = call.query;
+      context.audit.note(call.request, [`remove schema ${filter}`]);
+      await context.cluster.readBarrier();
+      await change(context, call, { kind: "change-schemas", set: [], remove: [filter] });
     },
   }),
 

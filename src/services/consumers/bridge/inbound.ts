@@ -1,11 +1,12 @@
 /**
  * Stores the messages received on a bridge connection, and acknowledges each one after it is committed. A message that
- * the bridge has asked for and may write is rejected if it cannot be stored.
+ * the bridge has asked for and may write becomes a dead letter if it cannot be stored.
  */
 
 import { ERROR_CODES, type ErrorCode } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { Cancel } from "../../../base/runtime/clock.ts";
+import { printableName } from "../../../base/topic-names/invalid-names.ts";
 import { isTopicName } from "../../../base/topic-names/topic-name.ts";
 import { workOf } from "../../../replica/scheduling/work.ts";
 import { Sender } from "../../../replica/scheduling/write-scheduler.ts";
@@ -14,6 +15,8 @@ import { type Consumer, describeRejectedMessage } from "../../../state-machine/c
 import type { CommandResult } from "../../../state-machine/effects.ts";
 import { createMessage } from "../../../state-machine/message.ts";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.ts";
+import { unfitMessage } from "../../../state-machine/refusals/refused-letter.ts";
+import { refusalMark } from "../../../state-machine/schemas/commands.ts";
 import { RETRY_MS, submit } from "../../queues/parts.ts";
 import { type ConsumerParts, pushReportOf } from "../parts.ts";
 import { BacklogDetector } from "./backlog.ts";
@@ -33,15 +36,12 @@ export interface InboundParts {
 
 interface Waiting {
   readonly acknowledge: Acknowledge;
-  /** The message's topic here, or `null` if the bridge has not asked for it. */
-  readonly topic: string | null;
   /**
    * The topic of an incoming QoS 0 message, or `null` for a higher QoS. The remote broker never resends a QoS
    * 0 message, so the topic is kept to report the loss if the message cannot be stored.
    */
   readonly onceTo: string | null;
   isDone: boolean;
-  isRejected: boolean;
 }
 
 /**
@@ -126,11 +126,11 @@ export class Inbound {
   take(message: LinkMessage | UnfitMessage | null, acknowledge: Acknowledge): void {
     const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
-    const comesOnce = message !== null && "qos" in message && message.qos === 0;
+    const comesOnce = message?.qos === 0;
     if (consumer === undefined || (this.#cancelNoCapacity !== null && !comesOnce)) return;
     const topic = message && this.#parts.topics.localOf(message.topic);
     const onceTo = comesOnce ? message.topic : null;
-    const waiting: Waiting = { acknowledge, topic, onceTo, isDone: false, isRejected: false };
+    const waiting: Waiting = { acknowledge, onceTo, isDone: false };
     // Queue this message to be acknowledged, unless an earlier one could not be stored for lack of room.
     // Messages are acknowledged in order and that one never will be, so the queue would only grow.
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
@@ -139,8 +139,7 @@ export class Inbound {
     else this.#unsubmitted.set(waiting, command);
     if (this.#cancelRetry === null) this.#submitInOrder();
     if (this.#isStopped) return;
-    const bytes = message !== null && "payload" in message ? message.payload.length : 0;
-    this.#isWaitingForTurn ||= !parts.broker.writes.take(this.#sender, workOf(bytes));
+    this.#isWaitingForTurn ||= !parts.broker.writes.take(this.#sender, workOf(message?.payload.length ?? 0));
     this.#controlFlow();
   }
 
@@ -194,7 +193,7 @@ export class Inbound {
 
   /**
    * Returns the Raft command that stores a message received over a bridge, or that reports why it was
-   * rejected. Returns `null` if the remote broker is only repeating an old retained message, as it does when
+   * not asked for. Returns `null` if the remote broker is only repeating an old retained message, as it does when
    * the bridge subscribes.
    */
   #commandFor(
@@ -203,10 +202,22 @@ export class Inbound {
     incoming: LinkMessage | UnfitMessage,
   ): Command | null {
     const { parts } = this.#parts;
-    const problem =
-      topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
-    if (topic === null || "problem" in incoming || problem !== "")
-      return pushReportOf(consumer, "refused", describeRejectedMessage(incoming.topic, problem));
+    if (topic === null)
+      return pushReportOf(consumer, "refused", describeRejectedMessage(incoming.topic, UNASKED));
+    const { autoCreate, payloadBytesMax } = parts.config;
+    const command = { kind: "receive", consumer: consumer.number, autoCreate } as const;
+    const problem = "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
+    if (problem !== "") {
+      const { payload, qos, retain } = incoming;
+      const isTooLarge = "problem" in incoming || payload.length > payloadBytesMax;
+      const message = unfitMessage(createMessage({ payload, qos, retain }), isTooLarge);
+      return {
+        ...command,
+        topic: printableName(topic),
+        message,
+        violation: refusalMark(problem, consumer.name),
+      };
+    }
     const { properties, expirySeconds } = incoming;
     const classification = this.#replay.judge(consumer, topic, incoming);
     const hasWaited = this.#backlog.includes(incoming.wasQueued === true) || this.#replay.wasPerhapsCopy;
@@ -218,8 +229,7 @@ export class Inbound {
       expiresAtMs,
       properties: hasWaited ? withUserProperty(properties, BACKLOG_PROPERTY, "true") : properties,
     });
-    const { autoCreate } = parts.config;
-    return { kind: "receive", consumer: consumer.number, topic, message, autoCreate };
+    return { ...command, topic, message };
   }
 
   #problemOf(topic: string, { payload, properties }: LinkMessage): string {
@@ -249,15 +259,8 @@ export class Inbound {
       // 0, so reconnecting would not bring it back. Keep receiving, since other topics may still have room.
       this.#report("refused", describeRejectedMessage(waiting.onceTo, cause));
     }
-    const isStored = result.kind === "published" || result.kind === "dead-lettered";
-    waiting.isRejected = !isStored && this.#isPermitted(waiting.topic);
     this.#done(waiting);
     this.#controlFlowSoon();
-  }
-
-  /** Returns whether the bridge has asked for a message, and no access rule forbids it. None covers an invalid name. */
-  #isPermitted(topic: string | null): boolean {
-    return topic !== null && (!isTopicName(topic) || this.#parts.consumer()?.mayWrite(topic) !== false);
   }
 
   #leaveToNextConnection(code: ErrorCode, cause: string): void {
@@ -296,7 +299,7 @@ export class Inbound {
     for (const oldest of this.#waiting) {
       if (!oldest.isDone) return;
       this.#waiting.delete(oldest);
-      oldest.acknowledge(oldest.isRejected);
+      oldest.acknowledge();
     }
   }
 }

@@ -19,16 +19,11 @@ export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {
 }
 
 /** An incoming message that this cluster cannot store because of its size or its properties. */
-export interface UnfitMessage {
-  readonly topic: string;
+export interface UnfitMessage extends LinkMessage {
   readonly problem: string;
 }
 
-/**
- * Responds to an incoming message. With `isRejected`, an MQTT 5.0 broker gets an error code. An MQTT 3.1.1 broker then
- * gets no acknowledgement, and so keeps the message.
- */
-export type Acknowledge = (isRejected?: boolean) => void;
+export type Acknowledge = () => void;
 
 export interface LinkTerms {
   readonly protocol: "5.0" | "3.1.1";

@@ -1,6 +1,6 @@
 /** Pure functions that explain in plain language what happened to a client and how to fix it. */
 
-import { escaped, formatCount } from "../../../../common/format.ts";
+import { escaped } from "../../../../common/format.ts";
 import { DENY_RULE_APPLIES, NOT_A_WORKER } from "../../../base/access/refusal-cause.ts";
 import { ERROR_CODES } from "../../../base/errors.ts";
 import type { ClientAdvice, RecordedClientEvent } from "./shapes.ts";
@@ -190,16 +190,6 @@ function sentence(text: string): string {
 }
 
 export function adviceOn(event: RecordedClientEvent): ClientAdvice {
-  const { reason, remedy } = adviceOnCause(event);
-  if (event.unacknowledged === undefined) return { reason, remedy };
-  const messages = formatCount(event.unacknowledged, "message");
-  return {
-    reason: `${reason} MQTT 3.1.1 cannot report that, so the client got no acknowledgement for ${messages} on that connection. It stalls once such messages fill its in-flight window.`,
-    remedy: `${remedy} Then reconnect the client, so that it resends or discards those messages.`.trim(),
-  };
-}
-
-function adviceOnCause(event: RecordedClientEvent): ClientAdvice {
   const { kind, code, cause, detail } = event;
   if (kind === "connected") return { reason: "It connected.", remedy: "" };
   if (cause === "disconnected") return adviceOnOwnDisconnect(event);
@@ -241,17 +231,12 @@ export function mostRelevantEvent<Event extends RecordedClientEvent>(
 ): Event | null {
   const arrival = events.findIndex(({ kind }) => kind === "connected");
   const latest = arrival === -1 ? events : events.slice(0, arrival);
-  const refusals = latest.filter((event) => isRefusalEvent(event) && event.lastAt >= (connectedAt ?? 0));
-  // A missing acknowledgement outweighs later refusals, because it keeps stalling the client.
-  const stall = refusals.find(({ unacknowledged }) => unacknowledged !== undefined);
-  const refusal = stall ?? refusals[0] ?? null;
+  const refusal = latest.find((event) => isRefusalEvent(event) && event.lastAt >= (connectedAt ?? 0)) ?? null;
   const [last = null] = latest;
   if (connectedAt !== null) return refusal;
   // Prefer the authentication failure: repeated wrong passwords are rate limited, but that is only a symptom.
   if (last?.kind === "connect_refused" && last.code === "rate_limited")
     return latest.find(({ code }) => code === "login_failed") ?? last;
-  // A stalled client often gives up and drops its connection, which is only a symptom too.
-  if (stall !== undefined && last?.kind === "disconnected") return stall;
   // If the client disconnected normally after a publish or subscription was rejected, show the rejection. A
   // script that publishes and exits at once never sees that error itself.
   return last?.code === "disconnected" && refusal?.kind !== "connect_refused" ? (refusal ?? last) : last;

@@ -106,9 +106,7 @@ function diagnoseConnection(
   const node = connection?.node ?? session?.node ?? null;
   if (node !== null) {
     const refusal = mostRelevantEvent(events, connection?.connectedAt ?? session?.since ?? 0);
-    // A client that waits in vain for an acknowledgement may reconnect again and again, so that explains a loop.
-    const stall = refusal?.unacknowledged === undefined ? null : refusal;
-    const problem = sharedId ?? stall ?? loopOf(events, nowMs) ?? refusal;
+    const problem = sharedId ?? loopOf(events, nowMs) ?? refusal;
     const other = problem === refusal && refusal?.kind === "connect_refused";
     const also = other ? `Another client with this id tried from ${refusal.address}. ` : "";
     const reason = `It is connected to node ${node}. ${also}${problem?.reason ?? ""}`.trim();

@@ -13,7 +13,7 @@ import { Takeovers } from "./takeovers.ts";
  */
 export type ClientEventInput = Pick<RecordedClientEvent, "kind"> & {
   readonly [Field in "code" | "cause" | "detail" | "topic"]?: string | undefined;
-} & { readonly clientReason?: ClientReason | undefined; readonly unacknowledged?: number | undefined };
+} & { readonly clientReason?: ClientReason | undefined };
 
 /** The recorded event history of one client. */
 export interface ClientHistory extends Pick<ClientName, "id" | "edge"> {
@@ -281,7 +281,6 @@ export class ClientEvents {
       firstAt: atMs,
       lastAt: atMs,
     };
-    if (happening.unacknowledged !== undefined) return { ...event, unacknowledged: happening.unacknowledged };
     return happening.clientReason === undefined ? event : { ...event, ...happening.clientReason };
   }
 }

@@ -53,12 +53,6 @@ const event = z.object({
     ),
   firstAt: time,
   lastAt: time,
-  unacknowledged: z
-    .number()
-    .optional()
-    .describe(
-      "Set if a refused MQTT 3.1.1 message got no acknowledgement: the number of such messages on its connection so far.",
-    ),
   reasonCode: z
     .number()
     .optional()

@@ -1,8 +1,11 @@
 /** Applies the commands that manage consumers and their jobs. */
 
+import { ERROR_CODES } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import type { CommandActor } from "../../access/commands.ts";
 import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
+import type { Marks } from "../../command.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { redriveLetters } from "../../dead-letters/steering.ts";
 import { dropAt, gapBetween } from "../../drops.ts";
@@ -18,8 +21,8 @@ import {
 } from "../../effects.ts";
 import type { CommandRules } from "../../feature.ts";
 import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.ts";
+import { isLasting, keepRefused } from "../../refusals/rules/keep-refused.ts";
 import { FULL_BACKLOGS_SINCE } from "../../replay-rules.ts";
-import type { Checked } from "../../schemas/commands.ts";
 import type { State } from "../../state.ts";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
 import { applyDelete } from "../../topics/rules/topic-commands.ts";
@@ -309,12 +312,12 @@ export function applyBury(
 
 /**
  * Stores a message that a bridge received. A message that can never be stored is counted as refused but
- * returns success, so that it does not block later messages.
+ * returns success, so that it does not block later messages. From cluster version 13, it becomes a dead letter.
  */
 export function applyReceive(
   state: State,
   consumer: ConsumerState,
-  command: ReceiveCommand & Checked,
+  command: ReceiveCommand & Marks,
   origin: SessionOwner,
   effects: EffectList,
 ): CommandResult {
@@ -331,7 +334,8 @@ export function applyReceive(
   // There is deliberately no such check for a paused bridge. A brief pause could reject message 1 but accept
   // message 2, and the resent message 1 would then be stored out of order.
   if (consumer.isUnauthorized) return CHANGED;
-  if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
+  const name = command.cannotBeTold ? nameToAuthorize(command.topic) : command.topic;
+  if (!consumer.mayWrite(name)) return refuse("the bridge's user may not write it; grant the right");
   if (command.violation !== undefined) {
     refuse(command.violation.reason);
     return INVALID_PAYLOAD;
@@ -346,14 +350,17 @@ export function applyReceive(
     );
   }
   if (result.kind !== "failed") consumer.counts.received += 1;
-  else if (result.code === "invalid_topic") return refuse("that is no topic's name");
+  else if (command.cannotBeTold && isLasting(result)) {
+    refuse(result.detail ?? ERROR_CODES[result.code]);
+    return keepRefused(state, bridgePublishOf(command, consumer.name), result, effects);
+  } else if (result.code === "invalid_topic") return refuse("that is no topic's name");
   else if (result.code === "topic_not_found")
     return refuse("there is no such topic; create it, or turn on --auto-create");
   return result;
 }
 
-export function bridgePublishOf(command: ReceiveCommand, bridgeName: string): Publishing {
-  const { consumer, topic, message, autoCreate, isStateReport } = command;
+export function bridgePublishOf(command: ReceiveCommand & Marks, bridgeName: string): Publishing {
+  const { consumer, topic, message, autoCreate, isStateReport, cannotBeTold } = command;
   const sessionNumber = sessionNumberOf({ number: consumer });
   return {
     kind: "publish",
@@ -363,6 +370,7 @@ export function bridgePublishOf(command: ReceiveCommand, bridgeName: string): Pu
     idempotency: null,
     sessionNumber,
     receipt: null,
+    cannotBeTold,
     publisher: isStateReport ? BROKER_PUBLISHER : bridgePublisher(bridgeName),
   };
 }

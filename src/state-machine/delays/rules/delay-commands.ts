@@ -16,18 +16,18 @@ import {
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.ts";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.ts";
 import { clientPublisher } from "../../publisher.ts";
+import { publishOrKeep } from "../../refusals/rules/keep-refused.ts";
 import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
   LATE_OCCURRENCES_SINCE,
   SAFE_ACCESS_SINCE,
 } from "../../replay-rules.ts";
-import type { Checked } from "../../schemas/commands.ts";
 import type { State } from "../../state.ts";
 import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
 import { checkCapacity } from "../../topics/rules/capacity.ts";
 import { chargedUser } from "../../topics/rules/charged-user.ts";
-import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.ts";
+import { acceptInOrder, type Publishing, withReceipt } from "../../topics/rules/publish.ts";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.ts";
 import { decodeBody, encodeBody } from "../delay-records.ts";
 import { type PendingPublish, RepeatingPublish } from "../delays.ts";
@@ -58,7 +58,7 @@ export function applyDelay(state: State, command: DelayWithActor, effects: Effec
   return withReceipt(state, command, effects, delay);
 }
 
-function delay(state: State, command: DelayWithActor & Checked): CommandResult {
+function delay(state: State, command: DelayWithActor): CommandResult {
   const { topic, key, idempotency } = command;
   const first = originalDelayResult(state, command);
   if (first !== undefined) {
@@ -203,7 +203,7 @@ export function publishWaiting(
     isBrokerInitiated: true,
     isWill: state.delays.wills.has(waiting.key),
   };
-  return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
+  return publishOrKeep(state, command, effects) ? "published" : "refused";
 }
 
 /**

@@ -2,9 +2,10 @@
  * Estimates the memory, disk space and quota that a delayed publish needs, so that a node can reject one that
  * does not fit. It covers both storing the messages now and publishing them later.
  */
+
 import { OPEN_IDENTITY } from "../../../base/access/model.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import type { CommandActor } from "../../access/commands.ts";
+import type { Marks } from "../../command.ts";
 import type { Failed } from "../../effects.ts";
 import type { GrowthRules } from "../../feature.ts";
 import { INLINE_BYTES_MAX } from "../../footprint.ts";
@@ -25,7 +26,7 @@ import { bodyLengthOf, type DelayBody, identityLengthOf } from "../delay-records
 import { type PendingPublish, RepeatingPublish } from "../delays.ts";
 import { controlledWithKey, senderOf } from "../owners.ts";
 
-export type DelayWithActor = DelayCommand & { readonly actor?: CommandActor };
+export type DelayWithActor = DelayCommand & Marks;
 
 const TOO_FAR: Failed = Object.freeze({
   kind: "failed",
@@ -72,7 +73,7 @@ export function originalDelayResult(
 
 export function checkDelay(state: State, command: DelayWithActor, needs: Needs): void {
   if (isReceived(state, command, needs) || originalDelayResult(state, command) !== undefined) return;
-  const { topic, key, messages, autoCreate, idempotency } = command;
+  const { topic, key, messages, autoCreate, idempotency, cannotBeTold } = command;
   const { delays } = state;
   const body = delayBodyOf(command);
   const bodyBytes = bodyLengthOf(body);
@@ -82,6 +83,7 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
     topic,
     autoCreate,
     messages,
+    cannotBeTold,
     delay: { replaced, bodyBytes, refusal: checkDueTime(state, command) },
   };
   needs.addWrite(write);

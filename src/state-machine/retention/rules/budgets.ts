@@ -48,7 +48,7 @@ export function retentionRefusal(state: State, write: TopicWrite): Failed | null
   if (clears && topic !== undefined && retained.has(topic.id, timeMs)) return null;
   const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);
   if (rule !== undefined && retention.isRefusing(rule)) return BUDGET_FULL;
-  const consumer = retention.fullBacklogs.blocking(write.topic);
+  const consumer = write.cannotBeTold ? undefined : retention.fullBacklogs.blocking(write.topic);
   if (consumer === undefined) return null;
   const detail = `the backlog of consumer ${consumer} is full, so its topics take no new messages; start its workers, or see \`jangada consumer show ${consumer}\``;
   return { ...BUDGET_FULL, detail };

@@ -3,11 +3,13 @@
  * notifies the node that has the connection.
  */
 
+import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import { encodeBody } from "../../delays/delay-records.ts";
 import { willKeyOf } from "../../delays/delays.ts";
 import type { DisplacedReason, EffectList } from "../../effects.ts";
 import { bodyBytes, createMessage } from "../../message.ts";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.ts";
+import { publishOrKeep } from "../../refusals/rules/keep-refused.ts";
 import {
   ADMISSION_SINCE,
   DEADLINES_SINCE,
@@ -16,7 +18,7 @@ import {
   REVOCATIONS_SINCE,
 } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
-import { applyPublish, type Publishing } from "../../topics/rules/publish.ts";
+import type { Publishing } from "../../topics/rules/publish.ts";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.ts";
 import type { SessionEndReason } from "../discarded-sessions.ts";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.ts";
@@ -161,7 +163,8 @@ function detach(state: State, session: SessionState): void {
 
 /**
  * Publishes the session's will message, if any, and removes it from the session (MQTT-3.1.2-8,
- * MQTT-3.1.2-10). If the publish fails or is no longer authorized, the message is dropped and counted.
+ * MQTT-3.1.2-10). One that is no longer authorized is dropped, and one that cannot be stored becomes a dead letter.
+ * Both are counted.
  */
 function publishWill(state: State, session: SessionState, effects: EffectList): void {
   const { will } = session;
@@ -170,18 +173,19 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   const { identity, clientId, number, publisher } = session;
   const mayPublish =
     !isIdentityRevoked(state, session) &&
-    state.access.permissionsOf(identity, clientId).mayWrite(will.topic, clientId);
-  if (mayPublish && mustWait(state, effects)) delayWill(state, session, will);
-  else if (
-    mayPublish &&
-    applyPublish(state, { ...willPublishOf(will, number, state.timeMs), publisher }, effects).kind ===
-      "published"
-  ) {
-    state.wills.published += 1;
-    effects.willBytes += bodyBytes(will);
-  } else {
+    state.access.permissionsOf(identity, clientId).mayWrite(nameToAuthorize(will.topic), clientId);
+  // The queue of wills has no place for a refusal, so such a will needs free disk space now.
+  if (!mayPublish || (will.refusal !== undefined && effects.lacksCapacity)) {
     state.wills.dropped += 1;
     return;
+  }
+  if (will.refusal === undefined && mustWait(state, effects)) delayWill(state, session, will);
+  else {
+    const write = { ...willPublishOf(will, number, state.timeMs), publisher };
+    const isPublished = publishOrKeep(state, write, effects, will.refusal);
+    state.wills[isPublished ? "published" : "dropped"] += 1;
+    if (!isPublished) return;
+    effects.willBytes += bodyBytes(will);
   }
   state.endedConnections.willPublished(session, will.topic);
 }

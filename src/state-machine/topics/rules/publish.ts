@@ -40,7 +40,7 @@ export type Publishing = PublishCommand &
   Charged &
   Checked &
   Attributed &
-  Pick<TopicWrite, "isBrokerInitiated"> & { readonly isWill?: boolean };
+  Pick<TopicWrite, "isBrokerInitiated" | "cannotBeTold"> & { readonly isWill?: boolean };
 
 export function applyPublish(state: State, command: Publishing, effects: EffectList): CommandResult {
   const refusal = state.retention.mayRefuse ? checkRetentionBudgets(state, needsOf(state, command)) : null;

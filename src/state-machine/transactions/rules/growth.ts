@@ -1,6 +1,7 @@
 /** Estimates, for admission control, the resources that a transaction needs, as the sum over its writes. */
+
 import { isReplyTopic } from "../../../base/topic-names/topic-name.ts";
-import type { CommandActor } from "../../access/commands.ts";
+import type { Marks } from "../../command.ts";
 import { checkDelay } from "../../delays/rules/growth.ts";
 import type { GrowthRules } from "../../feature.ts";
 import { textCost } from "../../footprint.ts";
@@ -19,7 +20,7 @@ import {
 import type { IdempotencyRecord } from "../../topics/topic-records.ts";
 import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } from "../commands.ts";
 
-export type TransactionWithActor = TransactionCommand & { readonly actor?: CommandActor };
+export type TransactionWithActor = TransactionCommand & Marks;
 
 /**
  * The maximum bytes per publish that are stored with a transaction's idempotency key. They hold the publish's
@@ -69,7 +70,7 @@ function checkTransaction(state: State, command: TransactionWithActor, needs: Ne
   checkWrites(
     state,
     writes.filter((write) => !isReply(write)),
-    command.actor,
+    command,
     needs,
   );
 }
@@ -81,14 +82,18 @@ function checkTransaction(state: State, command: TransactionWithActor, needs: Ne
 export function checkWrites(
   state: State,
   writes: readonly Write[],
-  actor: CommandActor | undefined,
+  { actor, cannotBeTold }: Marks,
   needs: Needs,
 ): void {
   needs.hasParts = true;
   const keys = new Set<string>();
   for (const write of writes) {
     if (write.kind === "publish") {
-      (isPatch(write) ? checkPatch : checkWrite)(state, write, needs);
+      (isPatch(write) ? checkPatch : checkWrite)(
+        state,
+        cannotBeTold ? { ...write, cannotBeTold } : write,
+        needs,
+      );
       continue;
     }
     const { topic, key } = write;

@@ -18,7 +18,6 @@ import { Needs } from "../../needs.ts";
 import { clientPublisher } from "../../publisher.ts";
 import { ADMISSION_SINCE } from "../../replay-rules.ts";
 import { applyReply } from "../../requests/rules/feature.ts";
-import type { Checked } from "../../schemas/commands.ts";
 import type { State } from "../../state.ts";
 import { NO_TOPIC_ID } from "../../topics/idempotency.ts";
 import { checkCapacity } from "../../topics/rules/capacity.ts";
@@ -43,7 +42,7 @@ export function applyTransaction(
 
 function transact(
   state: State,
-  command: TransactionWithActor & Checked,
+  command: TransactionWithActor,
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
@@ -67,7 +66,7 @@ function transact(
     if (!isReply(write)) stored.push(resolved);
   }
   const needs = new Needs();
-  checkWrites(state, stored, command.actor, needs);
+  checkWrites(state, stored, command, needs);
   const refusal =
     (state.clusterVersion >= ADMISSION_SINCE ? needs.contradiction : null) ?? checkCapacity(state, needs);
   if (refusal !== null) return refusal;
