@@ -338,7 +338,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
     manual:
-      "This error also occurs, and names the consumer, when [a consumer's backlog](storage/retention.md#session-and-consumer-backlogs) is full. In both cases QoS 0 messages are lost, MQTT 3.1.1 publishers are disconnected, and a bridge's incoming messages wait. Will messages and delayed messages that become due are still stored. See [budgets](storage/retention.md#budgets).",
+      "This error also occurs, and names the consumer, when [a consumer's backlog](storage/retention.md#session-and-consumer-backlogs) is full, but only for [publishers that can be told](protocols/refused.md). At a full budget, QoS 0 messages are lost, MQTT 3.1.1 publishers are disconnected, and a bridge's incoming messages wait. Will messages and delayed messages that become due are still stored. See [budgets](storage/retention.md#budgets).",
   },
   idempotency_conflict: {
     status: 409,

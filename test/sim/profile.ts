@@ -110,6 +110,8 @@ export interface Profile {
   readonly offlineSessions: number;
   /** Whether there is a consumer that no worker pulls from. Only runs with `disks` have one. */
   readonly hasAbandonedQueue: boolean;
+  /** Whether a publisher that cannot be told sends messages that cannot be stored. Runs with users have none. */
+  readonly hasRefusals: boolean;
   /** The members' disks in runs with the default retention settings, and otherwise `null`. */
   readonly disks: DisksProfile | null;
   /** Whether topics are given a retention of their own while they are used. */
@@ -507,6 +509,7 @@ export function profileOf(
     pictureBytes: 0,
     offlineSessions: 0,
     hasAbandonedQueue: false,
+    hasRefusals: length === "long" && chance.stream("refusals").of(0.5),
     disks: null,
     ...(length === "long" && retentionPressureOf(chance.stream("retention pressure"), nodes)),
     ...(length === "long" && files !== null && defaultRetentionOf(chance.stream("default retention"), files)),

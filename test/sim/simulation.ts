@@ -38,6 +38,7 @@ import { Writer } from "./order/writer.ts";
 import { PowerCuts, powerCutProfile } from "./power-cuts/power-cuts.ts";
 import { SimTabs } from "./presence/sim-tabs.ts";
 import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.ts";
+import { OneWayPublisher } from "./refusals/one-way-publisher.ts";
 import { Caller } from "./requests/caller.ts";
 import { createAbandonedQueue } from "./retention/abandoned-queue.ts";
 import { startCamera } from "./retention/camera.ts";
@@ -139,6 +140,7 @@ class Simulation {
     | SimWorker
     | Caller
     | Device
+    | OneWayPublisher
     | CommandedDevice
     | Mover
     | Writer
@@ -226,6 +228,9 @@ class Simulation {
       ...named(DEVICE_PREFIX, profile.commandedDevices).map(
         (name) => new CommandedDevice(name, setting, admitting),
       ),
+      ...(profile.hasRefusals && !profile.hasUsers && mode !== "groups"
+        ? [new OneWayPublisher("x1", setting, admitting)]
+        : []),
       ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),
     ];
     this.#tracer = profile.hasTraces ? new Tracer(setting, serving) : null;

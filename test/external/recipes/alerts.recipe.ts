@@ -169,6 +169,7 @@ const CASES: readonly Case[] = [
   ["ConsumerUnauthorized", "the gauge says so", withAll(ofConsumer({ unauthorized: 1 }))],
   ["ConsumerStalled", "the gauge says so", withAll(ofConsumer({ stalled: 1 }))],
   ["DeadLetters", "there is one", withAll(ofConsumer({ dead_messages: 1 }))],
+  ["RefusedPublishes", "a publish is a dead letter", withClusterProblem("warning refused_publishes")],
   ["InvalidPayloads", "a schema has refused a message", withClusterProblem("warning invalid_payloads")],
   ["ShareDeadLetters", "there is one", withAll({ jangada_shared_dead_messages: 1 })],
   ["ShareNotDelivering", "its workers keep crashing", withClusterProblem("warning share_failing")],

@@ -63,7 +63,7 @@ test.each(["a member", "an edge"])(
   },
 );
 
-test("an MQTT 5 client is told of the refusal, and an MQTT 3.1.1 client gets no acknowledgement", async () => {
+test("an MQTT 5 client is told of the refusal, and an MQTT 3.1.1 client's message becomes a dead letter", async () => {
   const node = await started();
   const admin = await openShop(node);
   const login = { username: "ana", password: await signed("ana") };
@@ -84,11 +84,9 @@ test("an MQTT 5 client is told of the refusal, and an MQTT 3.1.1 client gets no 
   expect(reasons).toEqual(Array(3).fill(expect.stringContaining(STEP)));
 
   const older = await clientAt(node, { ...login, protocolVersion: 4 });
-  const acknowledged: number[] = [];
-  for (const qos of [1, 2] as const)
-    older.publish("$delayed/11m/rooms/card", "x", { qos }, (error) => error || acknowledged.push(qos));
+  for (const qos of [1, 2] as const) await older.publishAsync("$delayed/11m/rooms/card", "x", { qos });
   await older.publishAsync("$delayed/9m/rooms/card", "in time", { qos: 2 });
-  expect(acknowledged).toEqual([]);
+  expect((await admin.call("GET /consumers/$schema/dead")).jobs).toHaveLength(2);
   expect((await admin.call("GET /delayed")).delayed).toMatchObject([{ bytes: "in time".length }]);
   older.end(true);
 });

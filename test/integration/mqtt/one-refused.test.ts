@@ -22,7 +22,8 @@ const PAYLOADS = Array.from({ length: 100 }, (_, i) => (i === REFUSED_AT ? TOO_L
 const ARRIVED = PAYLOADS.filter((payload) => payload !== TOO_LONG);
 
 function arrived(): string[] {
-  return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
+  const stored = server.broker.store.messages.filter(({ topic }) => topic.name === TOPIC);
+  return stored.map(({ payload }) => Buffer.from(payload).toString());
 }
 
 /** Waits until the messages have arrived on one connection. At QoS 0 a client may exit before the server has read them all. */
@@ -49,11 +50,8 @@ describe.each(CASES)("one oversized message among 100, at protocol level %i and 
     const publishing = PAYLOADS.map((payload) =>
       client.publishAsync(TOPIC, payload, { qos: qos as 0 | 1 | 2 }),
     );
-    // MQTT 3.1.1 leaves the oversized message unacknowledged, so its promise never settles.
-    const isWithheld = !isNewer && qos > 0;
-    const outcomes = await Promise.allSettled(publishing.filter((_, i) => !isWithheld || i !== REFUSED_AT));
-    expect(Object.keys(client.outgoing).length).toBe(Number(isWithheld));
-    await client.endAsync(isWithheld);
+    const outcomes = await Promise.allSettled(publishing);
+    await client.endAsync();
     const refused = outcomes.flatMap(({ status }, i) => (status === "rejected" ? [i] : []));
     expect(refused).toEqual(isNewer && qos > 0 ? [REFUSED_AT] : []);
     await onOneConnection();
@@ -105,10 +103,8 @@ client = mqtt.Client(*api, protocol=version)
 client.connect("127.0.0.1", port)
 client.loop_start()
 sent = [client.publish(topic, line.rstrip("\\n"), qos) for line in sys.stdin]
-withheld = sent.pop(${REFUSED_AT}) if version == 4 and qos > 0 else None
 for waiting in sent:
     waiting.wait_for_publish(20)
-assert withheld is None or not withheld.is_published()
 client.disconnect()
 client.loop_stop()
 `;

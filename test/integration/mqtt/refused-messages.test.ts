@@ -1,6 +1,6 @@
 /**
  * Tests that a rejected message affects only itself (MQTT 5.0, 4.13.2). A 5.0 client gets the reason in PUBACK or
- * PUBREC, a 3.1.1 client gets no acknowledgement, and later messages on the connection are stored.
+ * PUBREC, any other client's message becomes a dead letter, and later messages on the connection are stored.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.ts";
@@ -38,8 +38,11 @@ function open(level: Level): Promise<RawClient> {
   return level === 5 ? connected(server.port, "culprit") : RawClient.connected(server.port, "culprit");
 }
 
+/** Returns the stored payloads, with "letter" in place of a dead letter. */
 function published(): string[] {
-  return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
+  return server.broker.store.messages.map(({ topic, payload }) =>
+    topic.name === "$dead/$schema" ? "letter" : Buffer.from(payload).toString(),
+  );
 }
 
 const MIB = 1024 * 1024;
@@ -99,39 +102,46 @@ const CASES = [
 ];
 
 describe.each(CASES)("MQTT level %i, a message %s", (level, _what, message, code, reason) => {
-  it("at QoS 0 is dropped and counted", async () => {
+  it("at QoS 0 becomes a dead letter", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 0, 0, message));
     client.send(publishPacket(level, 1, 1, { topic: "a", payload: "next" }));
     await client.expect("40 02 00 01");
-    expect(published()).toEqual(["next"]);
-    expect(server.metrics.of(`dropped ${code}`)).toBe(1);
+    expect(published()).toEqual(["letter", "next"]);
+    expect(server.metrics.of(`refused ${code}`)).toBe(1);
   });
 
-  it("at QoS 1 gets no positive PUBACK and is not stored, and the next one is published", async () => {
+  const kept = level === 5 ? ["next"] : ["letter", "next"];
+
+  it("at QoS 1 does not hold up the next one", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 1, 7, message));
     client.send(publishPacket(level, 1, 8, { topic: "a", payload: "next" }));
-    if (level === 5) await client.expect(Buffer.from([0x40, 3, 0, 7, reason]));
+    await client.expect(level === 5 ? Buffer.from([0x40, 3, 0, 7, reason]) : "40 02 00 07");
     await client.expect("40 02 00 08");
-    expect(published()).toEqual(["next"]);
-    expect(server.metrics.of(`${level === 4 ? "dropped" : "refused"} ${code}`)).toBe(1);
+    expect(published()).toEqual(kept);
+    expect(server.metrics.of(`refused ${code}`)).toBe(1);
   });
 
-  it("at QoS 2 gets no positive PUBREC and is not stored, and its identifier can be reused", async () => {
+  it("at QoS 2 leaves its identifier free for the next one", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 2, 7, message));
     if (level === 5) await client.expect(Buffer.from([0x50, 3, 0, 7, reason]));
-    else await client.expectNothing();
+    else {
+      await client.expect("50 02 00 07");
+      client.send("62 02 00 07");
+      await client.expect("70 02 00 07");
+    }
     client.send(publishPacket(level, 2, 7, { topic: "a", payload: "next" }));
     await client.expect("50 02 00 07");
     client.send("62 02 00 07");
     await client.expect("70 02 00 07");
-    expect(published()).toEqual(["next"]);
+    expect(published()).toEqual(kept);
   });
 });
 
-describe.each([4, 5] as const)("MQTT level %i, a publish that the broker rejects", (level) => {
+describe("an MQTT 5 publish that the broker rejects", () => {
+  const level = 5;
   it.each([
     ["topic_not_found", 0x90],
     ["too_many_topics", 0x97],
@@ -144,8 +154,7 @@ describe.each([4, 5] as const)("MQTT level %i, a publish that the broker rejects
       server.broker.refusal = code;
       client.send(publishPacket(level, 1, 7, { topic: "a", payload: "x" }));
       client.send(publishPacket(level, 2, 8, { topic: "a", payload: "x" }));
-      if (level === 5) await client.expect(Buffer.from([0x40, 3, 0, 7, reason, 0x50, 3, 0, 8, reason]));
-      else await expect.poll(() => server.metrics.of(`dropped ${code}`)).toBe(2);
+      await client.expect(Buffer.from([0x40, 3, 0, 7, reason, 0x50, 3, 0, 8, reason]));
       server.broker.refusal = null;
       client.send("62 02 00 08");
       await client.expect("70 02 00 08");
@@ -157,13 +166,11 @@ describe.each([4, 5] as const)("MQTT level %i, a publish that the broker rejects
   );
 });
 
-it("unacknowledged MQTT 3.1.1 messages take no place in the server's window", async () => {
+it("an MQTT 3.1.1 publish that is neither stored nor a dead letter closes the connection unacknowledged", async () => {
   const client = await open(4);
-  for (let id = 1; id <= 2 * limits.publishesInFlightMax; id += 1)
-    client.send(publishPacket(4, 1 + (id % 2), id, { topic: "$SYS/x", payload: "x" }));
-  client.send(publishPacket(4, 1, 0x7000, { topic: "a", payload: "next" }));
-  await client.expect("40 02 70 00");
-  expect(lines).toMatchObject([{ code: "invalid_topic", unacknowledged: 1 }]);
+  server.broker.refusal = "topic_not_found";
+  client.send(publishPacket(4, 1, 7, { topic: "a", payload: "x" }));
+  await client.expectClosed();
 });
 
 it("a topic alias is set even by a message that is too large (MQTT 5.0, 3.3.2.3.4)", async () => {
@@ -171,7 +178,7 @@ it("a topic alias is set even by a message that is too large (MQTT 5.0, 3.3.2.3.
   client.send(publishPacket(5, 0, 0, { topic: "a/b", payload: Buffer.alloc(3 * MIB), own: "23 00 05" }));
   client.send(publishPacket(5, 1, 1, { topic: "", payload: "next", own: "23 00 05" }));
   await client.expect("40 02 00 01");
-  expect(server.broker.store.messages.map(({ topic }) => topic.name)).toEqual(["a/b"]);
+  expect(server.broker.store.messages.map(({ topic }) => topic.name)).toEqual(["$dead/$schema", "a/b"]);
 });
 
 it("a stored QoS 2 message that is resent with an oversized payload still gets a successful PUBREC (MQTT-4.3.3-9)", async () => {

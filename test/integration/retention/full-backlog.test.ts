@@ -1,5 +1,4 @@
 /** Tests a job queue whose workers are down until its backlog has reached the limit. */
-import { once } from "node:events";
 import { expect, it } from "vitest";
 import { noise } from "../../../load/lib/noise.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -53,9 +52,6 @@ it("every acknowledged job is delivered, because publishes are refused while the
     const client = await clientAt(at, { protocolVersion: 5 });
     await expect(client.publishAsync("resize/b", "x", { qos: 1 })).rejects.toMatchObject({ code: 0x97 });
     await client.publishAsync("other", "x", { qos: 1 });
-    const older = await clientAt(at, { protocolVersion: 4 });
-    older.publish("resize/b", "x", { qos: 1 });
-    await once(older.stream, "close");
   }
 
   const received: number[] = [];

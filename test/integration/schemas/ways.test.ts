@@ -8,8 +8,8 @@ import { startTestNode, type TestNode } from "../../support/test-node.ts";
 import { Api } from "../consumers/api.ts";
 import { subscribed } from "../edges/stage.ts";
 import { connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.ts";
+import { ACCEPTED, WAYS } from "../refusals/ways.ts";
 import { FAULT, INVALID, lettersOf, schemaOf, setSchema, storedIn, VALID } from "./support.ts";
-import { ACCEPTED, WAYS } from "./ways.ts";
 
 const nodes = {} as Record<"member" | "edge" | "remote", TestNode>;
 let admin: Api;

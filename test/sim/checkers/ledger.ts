@@ -51,6 +51,10 @@ export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
 }
 
+export function isLetterOfRefusal({ topic }: StoredMessage): boolean {
+  return topic.name === "$dead/$schema";
+}
+
 export function isLetterOfGroup({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/$share/");
 }
@@ -135,6 +139,8 @@ export class Ledger {
   /** The positions of retained messages by topic id, including empty ones. */
   readonly #retained = new Map<number, number[]>();
   readonly #refused = new Set<string>();
+  /** The number of dead letters that each refused message has become, by its id. */
+  readonly refusedLetters = new Map<string, number>();
   /** A cache of the retained messages. It is valid until a message is added or a topic is deleted. */
   #retainedNow: { readonly state: string; readonly last: ReadonlyMap<string, number> } = {
     state: "",
@@ -201,6 +207,8 @@ export class Ledger {
     );
     this.#world.check(!this.#refused.has(id), () => `${who} has ${describe(fact)}, which was refused`);
     this.facts.push(fact);
+    if (isLetterOfRefusal(message))
+      this.refusedLetters.set(identityOf(message), 1 + (this.refusedLetters.get(identityOf(message)) ?? 0));
     this.#byId.set(id, fact);
     this.#nextOffset.set(topicId, offset + 1);
     this.#newestMs.set(topicId, this.#world.nowMs);

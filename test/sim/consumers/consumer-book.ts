@@ -20,7 +20,14 @@ import type { Machine } from "../../../src/state-machine/machine.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.ts";
 import type { AccessBook } from "../access/access-book.ts";
-import { ALARMS, isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.ts";
+import {
+  ALARMS,
+  isDeadLetter,
+  isFromBridge,
+  isFromDeleted,
+  isLetterOfGroup,
+  isLetterOfRefusal,
+} from "../checkers/ledger.ts";
 import { ABANDONED_QUEUE } from "../retention/log-model.ts";
 import type { TimeBook } from "../time/time-book.ts";
 import type { World } from "../world/world.ts";
@@ -113,7 +120,9 @@ export class ConsumerBook implements Moment {
         this.deletedNames.set(effect.topic.name, this.#messages.length);
       } else if (effect.kind === "append") this.#messages.push(...effect.messages);
     }
-    this.#letters = this.#messages.slice(this.#head).filter((it) => isDeadLetter(it) && !isLetterOfGroup(it));
+    this.#letters = this.#messages
+      .slice(this.#head)
+      .filter((it) => isDeadLetter(it) && !isLetterOfGroup(it) && !isLetterOfRefusal(it));
     for (const model of this.#live.values()) model.expire();
     const origin = `${envelope.origin}/${envelope.incarnation}`;
     for (const [at, command] of envelope.commands.entries()) {

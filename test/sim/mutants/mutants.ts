@@ -27,6 +27,7 @@ import {
 import { POWER_CUTS } from "./power-cut-mutants.ts";
 import { PRESENCE } from "./presence-mutants.ts";
 import { PROMISES } from "./promise-mutants.ts";
+import { REFUSALS } from "./refusal-mutants.ts";
 import { REPLACEMENTS } from "./replacement-mutants.ts";
 import { REQUESTS } from "./request-mutants.ts";
 import { RETENTION } from "./retention-mutants.ts";
@@ -584,6 +585,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...IDLE_TOPICS,
   ...LOSSES,
   ...DEFAULT_LIMITS,
+  ...REFUSALS,
   ...TRACES,
   ...TRANSACTIONS,
   ...ALARMS,

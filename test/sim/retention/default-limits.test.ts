@@ -11,7 +11,7 @@ const SEEDS_MAX = 40;
 test.each([
   ["removed by the default limits", 3, withDefaults({ hasRules: true })],
   ["removed by the backlog limit", 1, withDefaults({ offlineSessions: 1 })],
-  ["backlogs that refuse", 3, withDefaults({ hasAbandonedQueue: true })],
+  ["backlogs that refuse", 3, withDefaults({ hasAbandonedQueue: true, hasRefusals: true })],
 ] as const)(
   "the default limits hold under faults: %s",
   { timeout: SLICE_TIMEOUT_MS },

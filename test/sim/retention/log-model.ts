@@ -150,7 +150,9 @@ export class LogModel {
         return;
       case "publish":
         this.#world.check(
-          !this.isQueueFull || !this.queueCursors.some(({ filter }) => matches(filter, command.topic)),
+          !this.isQueueFull ||
+            command.cannotBeTold === true ||
+            !this.queueCursors.some(({ filter }) => matches(filter, command.topic)),
           () => `retention: ${command.topic} takes a message although its backlog is full`,
         );
         this.#checkBudget(command.topic, command.messages[0]?.payload.length ?? 0);

@@ -1,4 +1,4 @@
-/** Every way to publish to a topic that has a schema. Each one retains its message if it can. */
+/** Every way to publish to a topic. Each one retains its message if it can. */
 import type { IClientOptions, IClientPublishOptions, MqttClient } from "mqtt";
 import { expect } from "vitest";
 import { eventually } from "../../support/eventually.ts";
@@ -7,7 +7,7 @@ import { parsedResponse, RawConnection } from "../../support/raw-http.ts";
 import type { TestNode } from "../../support/test-node.ts";
 import { connectBridge } from "../bridge/support.ts";
 import { Api } from "../consumers/api.ts";
-import { FAULT, VALID } from "./support.ts";
+import { FAULT, VALID } from "../schemas/support.ts";
 
 export interface Place {
   readonly node: TestNode;
@@ -15,6 +15,8 @@ export interface Place {
   readonly remote: TestNode;
   /** A topic of this test alone. It is also the client id, and the name of the bridge. */
   readonly topic: string;
+  /** What precedes the topic in a publish, to make its name invalid. */
+  readonly badPrefix?: string;
 }
 
 /** Publishes a payload, and returns what the publisher is told. */
@@ -61,11 +63,11 @@ function mqtt(protocolVersion: 4 | 5, qos: 0 | 1 | 2, variant: Variant = {}): Wa
     isDeadLettered,
     isReported: true,
     isUnanswered: qos === 0,
-    async open({ node, topic }) {
+    async open({ node, topic, badPrefix = "" }) {
       const address = isWebSocket ? `ws://127.0.0.1:${node.httpPort}/mqtt` : node.mqttPort;
       const client = await connectMqttJs(address, { protocolVersion, clientId: topic, ...session });
       const options = { qos, retain: true, ...(userProperties && { properties: { userProperties } }) };
-      return (payload) => toldBy(client, prefix + topic, payload, options);
+      return (payload) => toldBy(client, prefix + badPrefix + topic, payload, options);
     },
   };
 }
@@ -82,8 +84,9 @@ function http(line: string, body: Body = (payload) => payload, headers = {}): Wa
   return {
     told: REFUSED,
     open:
-      async ({ node, topic }) =>
+      async ({ node, topic: name, badPrefix = "" }) =>
       async (payload) => {
+        const topic = badPrefix + name;
         const api = new Api(node.url, headers);
         const { status, json } = await api.ask(line.replace("TOPIC", topic), body(payload, topic));
         const result = json.results?.[0] ?? json;
@@ -97,10 +100,10 @@ function rawHttp(rest: (payload: string) => string): Way {
   return {
     told: REFUSED,
     open:
-      async ({ node, topic }) =>
+      async ({ node, topic, badPrefix = "" }) =>
       async (payload) => {
         const connection = await RawConnection.open(node.httpPort);
-        const line = `POST /topics/${topic}/messages?retain=true HTTP/1.1\r\nHost: localhost\r\n`;
+        const line = `POST /topics/${badPrefix}${topic}/messages?retain=true HTTP/1.1\r\nHost: localhost\r\n`;
         const text = await connection.send(line + rest(payload)).until((text) => text.endsWith("}"));
         connection.close();
         return toldOf(parsedResponse(text).status, JSON.parse(text.slice(text.indexOf("\r\n\r\n"))));
@@ -125,11 +128,18 @@ const request: Way = {
 function will(protocolVersion: 4 | 5): Way {
   return {
     told: ACCEPTED,
+    isDeadLettered: true,
     isReported: true,
+    isUnanswered: true,
     open:
-      async ({ node, topic }) =>
+      async ({ node, topic, badPrefix = "" }) =>
       async (payload) => {
-        const will = { topic, payload: Buffer.from(payload), qos: 1, retain: true } as const;
+        const will = {
+          topic: badPrefix + topic,
+          payload: Buffer.from(payload),
+          qos: 1,
+          retain: true,
+        } as const;
         const client = await connectMqttJs(node.mqttPort, { protocolVersion, clientId: topic, will });
         client.stream.destroy();
         return "accepted";
