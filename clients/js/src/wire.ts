@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 0c19e4e076cae0ba00cceb6335aae4d699b64115b48b04d1b47b7f8d5d6e408c
+ * Hash of the schemas and these types: 918da3804b26521700c9e5282491dad3da34ead67a298f77929cdd08b28e7543
  */
 export interface components {
     schemas: {
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "last_administrator" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "invalid_payload" | "invalid_schema" | "schema_not_found" | "too_many_schemas" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "last_administrator" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "invalid_payload" | "invalid_schema" | "schema_conflict" | "schema_not_found" | "too_many_schemas" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -1823,8 +1823,6 @@ export interface components {
                     readonly firstAt: number;
                     /** A timestamp in milliseconds since 1970. */
                     readonly lastAt: number;
-                    /** Set if a refused MQTT 3.1.1 message got no acknowledgement: the number of such messages on its connection so far. */
-                    readonly unacknowledged?: number;
                     /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
                     readonly reasonCode?: number;
                     /** The start of that packet's Reason String. The client chose this text. */
@@ -1957,8 +1955,6 @@ export interface components {
                 readonly firstAt: number;
                 /** A timestamp in milliseconds since 1970. */
                 readonly lastAt: number;
-                /** Set if a refused MQTT 3.1.1 message got no acknowledgement: the number of such messages on its connection so far. */
-                readonly unacknowledged?: number;
                 /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
                 readonly reasonCode?: number;
                 /** The start of that packet's Reason String. The client chose this text. */

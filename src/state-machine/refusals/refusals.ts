@@ -2,7 +2,7 @@
  * Holds which dead letters of refused publishes have been handled, and limits the new ones while their backlog is
  * full. It has one record, which exists once it differs from the initial state:
  *
- *     y   cursor count [after through]... isFull dropped count [client bytes]...
+ *     z   cursor count [after through]... isFull dropped count [client bytes]...
  */
 import { DeadLetters } from "../dead-letters/dead-letters.ts";
 import { clientNumberOf } from "../effects.ts";
@@ -11,7 +11,7 @@ import type { Publisher } from "../publisher.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
 import { openRecord, type StateRecord } from "../records/records.ts";
 
-const KEY = "y";
+const KEY = "z";
 const RECORD_VERSION_REFUSALS = 13;
 
 /**

@@ -47,7 +47,7 @@ const REASONS: Readonly<Record<string, Reason>> = {
     settings: { payloadBytesMax: 2_000 },
     payload: LARGE,
     told: /^(413 \w+_too_large|0x(83|95|97)) /,
-    letter: /too large|payload has \d+ bytes/,
+    letter: /payload is larger|payload has \d+ bytes/,
     // CONNACK refuses such a will.
     except: /will/,
   },

@@ -37,7 +37,7 @@ it("readings that too strict a schema has refused are stored in order by a redri
   await allow(1_000);
   const edge = await edgeOf([node]);
   const { code, stdout } = await run(["consumer", "redrive", "$schema", "--url", edge.url]);
-  expect([code, stdout]).toEqual([0, expect.stringContaining("500 dead letters")]);
+  expect([code, String(stdout)]).toEqual([0, expect.stringContaining("500 dead letters")]);
   expect([await storedIn(api, "t"), await previews()]).toEqual([readings, []]);
 });
 

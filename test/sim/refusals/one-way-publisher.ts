@@ -124,7 +124,10 @@ export class OneWayPublisher {
     const isNewRule = life.broker.state.clusterVersion >= REFUSED_LETTERS_SINCE;
     const done = (result: CommandResult): void => {
       if (!life.scope.alive) return;
-      if (result.kind !== "failed") return this.#checkKept(sent);
+      if (result.kind !== "failed") {
+        this.#checkKept(sent);
+        return;
+      }
       const isForGood = result.code === "topic_not_found" || /backlog of consumer/.test(result.detail ?? "");
       world.check(
         !(isNewRule && isForGood),

@@ -60,6 +60,6 @@ it("the state records are read", () => {
 
 it("the records of the letters and of the will are written as before", () => {
   const own = (all: ReturnType<typeof written>) =>
-    all.filter(({ key }) => /^(y$|s\/)/.test(key)).map(({ key, value }) => [key, Buffer.from(value)]);
+    all.filter(({ key }) => /^(z$|s\/)/.test(key)).map(({ key, value }) => [key, Buffer.from(value)]);
   expect(own(written())).toEqual(own(records));
 });
