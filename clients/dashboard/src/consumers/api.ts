@@ -130,3 +130,7 @@ export const work = {
       `the message to ${topic} was already published or cancelled`,
     ),
 };
+
+/** The name under which the dead letters of refused publishes are listed like a consumer's. */
+export const REFUSED_QUEUE = "$schema";
+export const REFUSED_TOPIC = deadTopicOf(REFUSED_QUEUE);

@@ -3,10 +3,10 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.ts";
-import { DEAD_TOPIC_OF_SCHEMAS, REFUSED_QUEUE } from "../../../../src/base/topic-names/topic-name.ts";
 import type * as Api from "../../../js/src/wire.ts";
 import { Time } from "../clients/parts.tsx";
 import { ConfirmButton } from "../confirm-button.tsx";
+import { REFUSED_QUEUE, REFUSED_TOPIC } from "../consumers/api.ts";
 import { CopyDialog } from "../dialog.tsx";
 import { type Column, Grid } from "../grid.tsx";
 import { Name } from "../name.tsx";
@@ -125,10 +125,10 @@ export function SchemasView({ identity }: ViewProps): VNode {
       <p class="hint schemas-note">
         A payload must match the JSON Schema with the most specific filter for its topic, or it is refused. If
         its publisher cannot be told, as at QoS 0, it is kept as a dead letter in{" "}
-        {mayReadTopic(identity, DEAD_TOPIC_OF_SCHEMAS) ? (
-          <a href={hashOf("work", { consumer: REFUSED_QUEUE })}>{DEAD_TOPIC_OF_SCHEMAS}</a>
+        {mayReadTopic(identity, REFUSED_TOPIC) ? (
+          <a href={hashOf("work", { consumer: REFUSED_QUEUE })}>{REFUSED_TOPIC}</a>
         ) : (
-          <code>{DEAD_TOPIC_OF_SCHEMAS}</code>
+          <code>{REFUSED_TOPIC}</code>
         )}
         .
       </p>

@@ -4,8 +4,7 @@
  */
 
 import type { VNode } from "preact";
-import { DEAD_TOPIC_OF_SCHEMAS, REFUSED_QUEUE } from "../../../../src/base/topic-names/topic-name.ts";
-import { isGroup } from "../consumers/api.ts";
+import { isGroup, REFUSED_QUEUE, REFUSED_TOPIC } from "../consumers/api.ts";
 import { mayManage, mayMonitor, mayReadTopic } from "../permissions.ts";
 import { hashOf } from "../route.ts";
 import type { ViewProps } from "../view.ts";
@@ -24,9 +23,7 @@ export function WorkView({ route: { consumer, search }, identity }: ViewProps): 
     <div class="stack">
       {mayMonitor(identity) && <Consumers identity={identity} />}
       {mayMonitor(identity) && <Shares />}
-      {mayReadTopic(identity, DEAD_TOPIC_OF_SCHEMAS) && (
-        <RefusedLetters identity={identity} isAlone={false} />
-      )}
+      {mayReadTopic(identity, REFUSED_TOPIC) && <RefusedLetters identity={identity} isAlone={false} />}
       <DelayedMessages key={search} filter={search} identity={identity} />
       {!mayMonitor(identity) && <OwnConsumers />}
       {mayManage(identity) && (
