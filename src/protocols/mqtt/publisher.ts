@@ -8,7 +8,7 @@
 import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
 import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { nameToAuthorize, printableName } from "../../base/topic-names/invalid-names.ts";
+import { nameToAuthorize } from "../../base/topic-names/invalid-names.ts";
 import { isReplyTopic, withoutReplySecret } from "../../base/topic-names/topic-name.ts";
 import type { WhenInvalid } from "../../replica/broker.ts";
 import { submitReply } from "../../services/requests/replies.ts";
@@ -25,7 +25,7 @@ import type { ClientAccess } from "./authentication.ts";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.ts";
 import { type Connection, Pause } from "./connection.ts";
 import type { ServerContext } from "./context.ts";
-import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.ts";
+import { type DelayedTopic, delayKeyOf, timingOf } from "./delayed-topic.ts";
 import type { ClientSession } from "./delivery/context.ts";
 import { VERSION_PROPERTY } from "./delivery/stamp.ts";
 import { type AckType, encodeAck } from "./packets/acknowledgement.ts";
@@ -33,13 +33,8 @@ import type { ConnectFields } from "./packets/connect.ts";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.ts";
 import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.ts";
 import { Reason } from "./packets/reason-codes.ts";
-import {
-  isTransient,
-  isUnanswerable,
-  type MqttRefusalCode,
-  PacketRefused,
-  reasonFor,
-} from "./packets/refusal.ts";
+import { isTransient, isUnanswerable, type MqttRefusalCode, reasonFor } from "./packets/refusal.ts";
+import { PublishTargets, type Target } from "./publish-targets.ts";
 import {
   type PublishAck,
   PublishWindow,
@@ -71,12 +66,6 @@ const RECEIVED: PublishAck = Object.freeze({ reason: Reason.Success, reasonStrin
 /** Upper bound on the size of an acknowledgement without its reason string. */
 const ACK_OVERHEAD_BYTES = 16;
 const VERSIONED_ACK_BYTES_MAX = 72;
-
-/**
- * The parsed topic name of a PUBLISH: an ordinary or reply topic, a `$delayed` topic, or a rejected name
- * with the reason.
- */
-type Target = string | DelayedTopic | (MessageFault & { readonly topic: string });
 
 /** A valid PUBLISH that will be handled later. It stays encoded, which takes less memory. */
 export interface DeferredPublish extends Pick<PublishPacket, "qos" | "packetId"> {
@@ -120,9 +109,7 @@ export class MqttPublisher implements PublishWindowOwner {
   readonly publishesMax = limits.publishesInFlightMax;
   readonly #client: PublishingClient;
   readonly #window: PublishWindow;
-  #lastTopic = "";
-  /** The topic aliases that the client has defined. The map is created on first use. */
-  #aliases: Map<number, Target> | null = null;
+  readonly #targets: PublishTargets;
   /**
    * The packet identifiers of the QoS 2 messages that arrived on this connection and await PUBREL. It is
    * `null` while there are none.
@@ -139,6 +126,7 @@ export class MqttPublisher implements PublishWindowOwner {
   constructor(client: PublishingClient) {
     this.#client = client;
     this.#window = new PublishWindow(this);
+    this.#targets = new PublishTargets(client);
   }
 
   get level(): ProtocolLevel {
@@ -165,7 +153,7 @@ export class MqttPublisher implements PublishWindowOwner {
   publish(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     if (this.hasFailed) return;
     const packet = readPublish(this.level, first, bytes, start, end, skipped);
-    this.#handle(packet, this.#targetOf(packet, bytes), skipped, false, null);
+    this.#handle(packet, this.#targets.of(packet, bytes), skipped, false, null);
   }
 
   /**
@@ -175,7 +163,7 @@ export class MqttPublisher implements PublishWindowOwner {
   defer(first: number, body: Buffer, skipped: number): DeferredPublish {
     const packet = readPublish(this.level, first, body, 0, body.length, skipped);
     const { qos, packetId } = packet;
-    return { first, body, skipped, qos, packetId, target: this.#targetOf(packet, body) };
+    return { first, body, skipped, qos, packetId, target: this.#targets.of(packet, body) };
   }
 
   publishDeferred({ first, body, skipped, qos, target }: DeferredPublish, handling: Handling): void {
@@ -265,32 +253,6 @@ export class MqttPublisher implements PublishWindowOwner {
     }
     const ending = this.#ending;
     if (ending !== null && this.isIdle) this.#client.fail(ending.code, ending.detail);
-  }
-
-  /**
-   * Resolves the topic name or topic alias of a PUBLISH. A packet that has both defines the alias (MQTT 5.0,
-   * 3.3.2.3.4).
-   */
-  #targetOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): Target {
-    const { topics } = this.#client.context;
-    if (alias === 0) {
-      const topic = topics.read(bytes, topicStart, topicEnd, this.#lastTopic);
-      this.#lastTopic = topic ?? "";
-      return topic ?? specialTargetOf(bytes.toString("utf8", topicStart, topicEnd), this.#client);
-    }
-    this.#aliases ??= new Map();
-    const isNamed = topicStart !== topicEnd;
-    const topic = isNamed
-      ? (topics.read(bytes, topicStart, topicEnd) ??
-        specialTargetOf(bytes.toString("utf8", topicStart, topicEnd), this.#client))
-      : this.#aliases.get(alias);
-    // Reject an alias above the server's Topic Alias Maximum (MQTT-3.3.2-9).
-    if (alias > limits.topicAliasesMax)
-      throw new PacketRefused("topic_alias_invalid", `topic alias ${alias}`);
-    if (topic === undefined)
-      throw new PacketRefused("protocol_violation", `topic alias ${alias} is not defined`);
-    if (isNamed) this.#aliases.set(alias, topic);
-    return topic;
   }
 
   /**
@@ -595,16 +557,6 @@ function messageOf(
 ): OutgoingMessage {
   const { payload, contentType, qos, retain } = packet;
   return createMessage({ payload, contentType, qos, retain, expiresAtMs, properties });
-}
-
-/**
- * Parses a PUBLISH topic name that is not an ordinary topic. Accepts `$reply/...`, for the response to a
- * request, and `$delayed/...`, for a message to publish later. Returns an error for anything else.
- */
-function specialTargetOf(name: string, client: PublishingClient): Target {
-  if (isReplyTopic(name)) return name;
-  const target = delayedTopicOf(name, clientWarningLogger(client));
-  return "code" in target ? { ...target, topic: printableName(name) } : target;
 }
 
 function ackTypeOf(qos: 0 | 1 | 2): AckType | 0 {

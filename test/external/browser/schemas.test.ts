@@ -67,3 +67,34 @@ it("an administrator adds a schema, finds the device and the field that break it
   await ui.shows("main", "There are no schemas");
   expect(writes).toEqual(["PUT", "PUT", "DELETE"]);
 });
+
+it("an administrator redrives one refused publish on the Work tab, and discards the others", async () => {
+  const ui = await open();
+  const { page, node } = ui;
+  const setSchema = (schema: object) =>
+    fetch(`${node.url}/schemas?filter=room`, {
+      method: "PUT",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(schema),
+    });
+  await setSchema({ type: "number", maximum: 30 });
+  const device = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, { clientId: "thermometer" });
+  onTestFinished(() => device.endAsync());
+  for (const topic of ["room", "$aws/things/pump"]) await device.publishAsync(topic, "31.5", { qos: 1 });
+  await ui.visit("work");
+  await ui.shows(".letters", "must be <= 30");
+  await ui.judge("refused-publishes");
+  await ui.tap("Redrive all");
+  await ui.shows(".notice.failure", "nothing was redriven");
+  await setSchema({ type: "number" });
+  await page
+    .getByRole("button", { name: /^Redrive: / })
+    .first()
+    .tap();
+  await expect.poll(() => page.locator(".letters li").count()).toBe(1);
+  await ui.tap("Discard all");
+  await ui.dialog.getByRole("button", { name: "Discard all" }).tap();
+  await expect.poll(() => page.locator("main").textContent()).not.toContain("Refused publishes");
+  await ui.visit("topics?topic=room");
+  await ui.shows("main", "31.5");
+});

@@ -119,6 +119,12 @@ it("a letter of a missing topic is stored once the topic exists", async () => {
   expect(await storedIn(api, "t")).toEqual(["1"]);
 });
 
+it("an HTTP publish that does not wait becomes a dead letter if its commit refuses it", async () => {
+  const { api, previews } = await strictNode({ autoCreate: false });
+  expect((await api.ask("POST /topic/messages?topic=t&ack=none", "1")).status).toBe(202);
+  await expect.poll(previews).toEqual(["1"]);
+});
+
 it("a problem is listed until the last letter is discarded", async () => {
   const { node, api, publish, dead, previews } = await strictNode();
   const kinds = async () => (await overviewAt(node.url)).problems.map(({ kind }) => kind);

@@ -68,6 +68,10 @@ it("an entry is synced at once if it is acknowledged, creates a job or fires a t
   expect(timingOf(reading())).toBe("now");
 });
 
+it("a reading is synced at once if it may become a dead letter", () => {
+  expect(setUp().timingOf({ ...reading(), autoCreate: false } as Command)).toBe("now");
+});
+
 it("a reading on a topic with an alarm rule is synced at once only if it raises or clears an alarm", () => {
   const { driver, timingOf } = setUp();
   const settings = { filter: "room", where: [], when: "t > 8", until: "", forMs: 0 };

@@ -28,7 +28,6 @@ export interface MqttRefusal {
 
 export const isUnanswerable = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "unanswerable";
 export const isTransient = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "transient";
-export const isRecoverable = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "recoverable";
 
 /** The error thrown to reject a packet. It is counted and logged, and the connection is closed. */
 export class PacketRefused extends Error {

@@ -144,4 +144,24 @@ export const TOPIC_FEATURES: readonly StoredFeature[] = [
       };
     },
   },
+  {
+    name: "the dead letter of an invalid payload",
+    of: "schemas",
+    since: 12,
+    async write(site, id) {
+      await site.json("PUT", `/schemas?filter=${id}`, { type: "number" });
+      const device = await site.connect(id);
+      device.publish(id, "off", { qos: 0 });
+      device.publish(id, "1", { qos: 1, messageId: 1 });
+      await device.next("puback");
+      await device.disconnect();
+      return async (site) => {
+        await site.json("PUT", `/schemas?filter=${id}`, {});
+        const { jobs } = await site.json("GET", "/consumers/$schema/dead");
+        const letter = jobs.find(({ topic }: { topic: string }) => topic === id);
+        await site.json("POST", `/consumers/$schema/jobs/${letter.id}/redrive`, {});
+        expect(await site.payloads(id)).toEqual(["1", "off"]);
+      };
+    },
+  },
 ];
