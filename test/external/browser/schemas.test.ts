@@ -87,13 +87,10 @@ it("an administrator redrives one refused publish on the Work tab, and discards 
   await ui.tap("Redrive all");
   await ui.shows(".notice.failure", "nothing was redriven");
   await setSchema({ type: "number" });
-  await page
-    .getByRole("button", { name: /^Redrive: / })
-    .first()
-    .tap();
+  await ui.tapOn(page.getByRole("button", { name: /^Redrive: / }).first());
   await expect.poll(() => page.locator(".letters li").count()).toBe(1);
-  await ui.tap("Discard all");
-  await ui.dialog.getByRole("button", { name: "Discard all" }).tap();
+  await ui.tap(/^Discard all: /);
+  await ui.tapOn(ui.dialog.getByRole("button", { name: "Discard all" }));
   await expect.poll(() => page.locator("main").textContent()).not.toContain("Refused publishes");
   await ui.visit("topics?topic=room");
   await ui.shows("main", "31.5");

@@ -9,7 +9,7 @@ import { Api } from "../consumers/api.ts";
 import { subscribed } from "../edges/stage.ts";
 import { connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.ts";
 import { ACCEPTED, WAYS } from "../refusals/ways.ts";
-import { FAULT, INVALID, lettersOf, schemaOf, setSchema, storedIn, VALID } from "./support.ts";
+import { FAULT, INVALID, lettersOf, SCHEMA, schemaOf, setSchema, storedIn, VALID } from "./support.ts";
 
 const nodes = {} as Record<"member" | "edge" | "remote", TestNode>;
 let admin: Api;
@@ -152,7 +152,7 @@ describe.each(["member", "edge"] as const)("at the %s,", (role) => {
     };
     const first = await sendAll(topic);
     expect(first.map(([outcome]) => outcome)).toEqual(requests.map(() => expect.any(Number)));
-    await setSchema(admin, topic);
+    await admin.do(`PUT /schemas?filter=${topic}&force=true`, SCHEMA);
     expect(await sendAll(topic)).toEqual(first);
     expect(await sendAll(`new-${topic}`)).toEqual(requests.map(() => ["invalid_payload", undefined]));
   });

@@ -34,7 +34,7 @@ it.each([
     node.link.bring("good");
     await node.run();
     expect(node.link.acknowledged).toEqual(["bad", "good"]);
-    expect(node.messages.map(({ topic }) => topic.name)).toEqual(["$dead/$schema", "jobs/good"]);
+    expect(node.messages.map(({ topic }) => topic.name)).toEqual(["$dead/$schema", "jobs/a"]);
     expect(node.consumer).toMatchObject({
       counts: { refused: 1 },
       lastError: { message: expect.stringContaining(words) },
