@@ -4,12 +4,11 @@
  */
 
 import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 import type { FeatureName } from "../../features.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { ClusterNode } from "../../lib/cluster-node.ts";
-import { seededRandom, waitUntil } from "../../lib/support.ts";
+import { delay, seededRandom, waitUntil } from "../../lib/support.ts";
 import { Campaign } from "../harness/campaign.ts";
 import { countInLogs, waitUntilReady } from "../harness/edges.ts";
 import { stopCleanly } from "../harness/node-ends.ts";
@@ -19,26 +18,18 @@ import { Crowd, connectWithWill } from "./crowd.ts";
 import { patchAtAll } from "./patches.ts";
 
 const WORKS = "works";
+/** How the older build explains that it cannot run at the cluster's version. */
+const TOO_OLD = /^refuses: (store|command)_version:/;
 /** The timeout for adopting the new cluster version. The leader asks the members for their versions every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;
 const DECIDED_TIMEOUT_MS = 180_000;
 
-/** Waits until the cluster has adopted a cluster version. Resolves with the highest version of any node, or with null after a timeout. */
-async function adoptedBehaviour(nodes: readonly ClusterNode[]): Promise<number | null> {
-  const adopted = (): number[] =>
-    nodes
-      .flatMap(({ place }) => [...readFileSync(place.logFile, "utf8").matchAll(/"behaviour":(\d+)/g)])
-      .map(([, behaviour]) => Number(behaviour));
-  const isAdopted = await waitUntil(() => adopted().length > 0, ADOPTED_TIMEOUT_MS, 500);
-  return isAdopted ? Math.max(...adopted()) : null;
-}
-
 /** Resolves with the highest cluster version that a build supports. */
-async function clusterVersionOf(program: string): Promise<string> {
+async function clusterVersionOf(program: string): Promise<number> {
   const { stderr } = await promisify(execFile)(process.execPath, [program, "--version"]);
   const [, version] = /^behaviour (\d+)$/m.exec(stderr) ?? [];
   if (version === undefined) throw new Error(`${program} --version prints no cluster version`);
-  return version;
+  return Number(version);
 }
 
 /** Starts a node of the older build, and resolves with a description. The node must work, or refuse to start and give a reason. */
@@ -116,8 +107,8 @@ class Round extends Campaign {
   async upgrade(): Promise<void> {
     const { variant, features, from, to } = this.#options;
     const { nodes, edges } = this.#cluster;
-    const oldVersion = await clusterVersionOf(from);
-    const raisesVersion = oldVersion !== (await clusterVersionOf(to));
+    const [oldVersion, newVersion] = [await clusterVersionOf(from), await clusterVersionOf(to)];
+    const raisesVersion = newVersion > oldVersion;
     await this.load.prepare(features);
     const stage = await this.load.stageFor("upgrade");
     this.load.start();
@@ -126,8 +117,7 @@ class Round extends Campaign {
     await this.crowd.begin(stage);
     await this.crowd.waitForProgress(BETWEEN);
     this.log("every feature works on the older build");
-    if (variant.rollsBack)
-      await this.#upgradeAndRollBack(raisesVersion ? ["--max-cluster-version", oldVersion] : []);
+    if (variant.rollsBack) await this.#upgradeAndRollBack(oldVersion);
     if (variant.edges === "first") for (const edge of edges) await this.#replace(edge, false);
     const killedAt = variant.kills ? Math.floor(this.#random() * nodes.length) : -1;
     const left = new Set(nodes);
@@ -137,9 +127,9 @@ class Round extends Campaign {
       await this.#replace(node, step === killedAt);
       if (left.size > 0) {
         await this.#useFeatures();
-        if (this.#isAdopted()) throw new Error("the upgrade did not wait for the older members");
         for (const { id, running } of left)
           if (!running) throw new Error(`node ${id} of the older build has ended`);
+        await this.#expectVersion(oldVersion, "while older members are left");
       }
       if (step === 0 && variant.leader === "last" && (await this.#goBack(node)) !== WORKS)
         this.report(
@@ -149,12 +139,10 @@ class Round extends Campaign {
     }
     if (variant.edges === "last") {
       await this.#expectWork();
-      await this.#replaceLastEdges(raisesVersion);
+      await this.#replaceLastEdges(oldVersion, raisesVersion);
     }
-    const behaviour = raisesVersion ? await adoptedBehaviour(this.#cluster.nodes) : oldVersion;
-    if (behaviour === null)
-      this.report("wrong_answer", "the group adopted no behaviour, though all its members know one");
-    else this.log(`all nodes are replaced, and the group works by behaviour ${behaviour}`);
+    await waitUntil(() => this.#isEverywhere(newVersion), ADOPTED_TIMEOUT_MS, 500);
+    await this.#expectVersion(newVersion, "after all processes are replaced");
     await this.#useFeatures();
     if (variant.restartsAfterwards) await this.#restartUpgraded(raisesVersion);
     await Promise.all([this.crowd.stopLoad(), this.load.finish()]);
@@ -164,10 +152,11 @@ class Round extends Campaign {
   /** Restarts each member once more, and tries the older build on an upgraded directory and as a new member. */
   async #restartUpgraded(raisesVersion: boolean): Promise<void> {
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
-    // At a newer cluster version, the older build may refuse to start, but it must do no damage.
+    // At a newer cluster version, the older build must refuse to start, and do no damage.
     const outcomes = [await this.#goBack(await this.#cluster.follower()), await this.#admitOlder()];
-    if (!raisesVersion && outcomes.some((outcome) => outcome !== WORKS))
-      this.report("wrong_answer", "the older build does not start, though the cluster version is the same");
+    for (const outcome of outcomes)
+      if (raisesVersion ? !TOO_OLD.test(outcome) : outcome !== WORKS)
+        this.report("wrong_answer", `after the upgrade, the older build ${outcome}`);
     await this.#expectWork();
   }
 
@@ -183,16 +172,16 @@ class Round extends Campaign {
   }
 
   /** Runs the new build on all members and edges at the old cluster version, and then the old build again. */
-  async #upgradeAndRollBack(flags: readonly string[]): Promise<void> {
+  async #upgradeAndRollBack(oldVersion: number): Promise<void> {
     const { from, to } = this.#options;
     const { nodes, edges } = this.#cluster;
     for (const node of [...nodes, ...edges]) {
-      node.useBuild(to, flags);
+      node.useBuild(to, ["--max-cluster-version", String(oldVersion)]);
       await this.#restart(node, false);
     }
     await this.#useFeatures();
-    if (flags.length > 0 && (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500)))
-      throw new Error("the cluster ignored --max-cluster-version");
+    await delay(TRIAL_MS);
+    await this.#expectVersion(oldVersion, "with --max-cluster-version");
     for (const node of [...edges, ...nodes]) {
       node.useBuild(from);
       // After a kill, the old build has to replay the log that the new one wrote.
@@ -202,23 +191,38 @@ class Round extends Campaign {
     this.log("all nodes ran the new build, and are back on the old one");
   }
 
-  #isAdopted(): boolean {
-    return countInLogs(this.#cluster.nodes, "the upgrade is complete") > 0;
+  /** Resolves with the cluster version that each member and edge has applied. */
+  #versions(): Promise<number[]> {
+    const { nodes, edges } = this.#cluster;
+    return Promise.all([...nodes, ...edges].map((node) => node.metric("jangada_behaviour")));
+  }
+
+  async #isEverywhere(version: number): Promise<boolean> {
+    return (await this.#versions()).every((applied) => applied === version);
+  }
+
+  /** A cluster's version never falls, so this also shows that it has not been higher before. */
+  async #expectVersion(version: number, when: string): Promise<void> {
+    const versions = await this.#versions();
+    if (versions.some((applied) => applied !== version))
+      throw new Error(`the cluster version must be ${version} ${when}, but is ${versions.join(", ")}`);
+    this.log(`the cluster version is ${version} ${when}`);
   }
 
   /**
    * Replaces the remaining edges. Each older edge must block a new cluster version, even while its member restarts.
    * The last edge is killed, so it cannot announce that it leaves.
    */
-  async #replaceLastEdges(raisesVersion: boolean): Promise<void> {
+  async #replaceLastEdges(oldVersion: number, raisesVersion: boolean): Promise<void> {
     const { nodes, edges } = this.#cluster;
-    const isDecided = (): boolean =>
-      this.#isAdopted() || countInLogs(nodes, "the upgrade waits for edges") > 0;
+    const isDecided = async (): Promise<boolean> =>
+      countInLogs(nodes, "the upgrade waits for edges") > 0 || !(await this.#isEverywhere(oldVersion));
     if (raisesVersion && !(await waitUntil(isDecided, ADOPTED_TIMEOUT_MS, 500)))
       throw new Error("the leader does not say that the upgrade waits for edges");
     for (const edge of edges) {
       await this.#restart(this.#cluster.node(edge.memberId), false);
-      if (this.#isAdopted() || !edge.running) throw new Error(`the upgrade did not wait for edge ${edge.id}`);
+      if (!edge.running) throw new Error(`edge ${edge.id} of the older build has ended`);
+      await this.#expectVersion(oldVersion, "while an older edge is left");
       await this.#replace(edge, edge === edges.at(-1));
     }
   }

@@ -7,6 +7,7 @@ import { Book } from "../../../load/campaigns/upgrade/book.ts";
 import { Doors } from "../../../load/campaigns/upgrade/doors.ts";
 
 const COMMAND_MS_MAX = 1_200_000;
+const UPGRADED = "the cluster version is 13 after all processes are replaced";
 
 /** Runs a variant of the campaign, and resolves with its output. Rejects after a violation. */
 function upgrade(variant: string): Promise<string> {
@@ -17,13 +18,17 @@ describe("the upgrade campaign", () => {
   it("upgrades the last release under load, with the leader first, the edges last and one member killed", async () => {
     const said = await upgrade("leader-first");
     expect(said.match(/(node|edge) \d killed and ready again/g)).toHaveLength(2);
+    expect(said).toContain("the cluster version is 12 while an older edge is left");
+    expect(said).toContain(UPGRADED);
     expect(said).toContain("all features are checked");
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
   it("rolls back under load, and then upgrades with the edge first and the leader last", async () => {
     const said = await upgrade("rollback");
+    expect(said).toContain("the cluster version is 12 with --max-cluster-version");
     expect(said).toContain("all nodes ran the new build, and are back on the old one");
+    expect(said).toContain(UPGRADED);
     expect(said).toContain("all features are checked");
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
