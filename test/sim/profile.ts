@@ -49,6 +49,8 @@ export interface Profile {
   };
   /** Which voters may have wrong clocks. Durations are guaranteed only while a majority's clocks are right. */
   readonly wrongClocks: "minority" | "any";
+  /** Whether the founding members start with an old build, and are upgraded. Short runs have none by default. */
+  readonly hasOldBuilds: boolean;
   /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
   /** Whether a member's links sometimes pass only small frames. In short runs this is off, unless the mode or a test turns it on. */
@@ -473,6 +475,7 @@ export function profileOf(
     ...edgesOf(chance.stream("edges"), length, pace.strokeMs),
     ...lullsOf(chance.stream("lulls"), length),
     wrongClocks: chance.stream("clocks").of(0.3) ? "any" : "minority",
+    hasOldBuilds: length === "long" && chance.stream("old builds").of(0.25),
     fellsLeadersOnly: false,
     hasBlackHoles: length === "long" && chance.stream("black holes").of(0.3),
     hasSchedules: length === "long" && chance.stream("schedules").of(0.6),

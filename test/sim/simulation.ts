@@ -33,6 +33,7 @@ import { Group } from "./nodes/group.ts";
 import type { Life } from "./nodes/life.ts";
 import type { Setting } from "./nodes/setting.ts";
 import type { SimNode } from "./nodes/sim-node.ts";
+import { isUpgraded, upgradeUnderFaults } from "./nodes/upgrade.ts";
 import { Mover } from "./order/mover.ts";
 import { Writer } from "./order/writer.ts";
 import { PowerCuts, powerCutProfile } from "./power-cuts/power-cuts.ts";
@@ -244,6 +245,7 @@ class Simulation {
     const { hostileMs } = this.#profile;
     this.#world.tell("world", JSON.stringify(this.#profile));
     for (const node of this.#group.nodes) this.#world.after(0, () => void node.start());
+    if (this.#profile.hasOldBuilds) upgradeUnderFaults(this.#setting, this.#group);
     if (this.#profile.hasEdges)
       for (const part of [this.#edges, new EdgeNemesis(this.#setting, this.#group, this.#edges)])
         part.start();
@@ -258,6 +260,7 @@ class Simulation {
     await this.#goesOnBesideACut();
     await this.#goesOnBesideABlackHole();
     await this.#comesRight();
+    await this.#completesUpgrade();
     await this.#groups?.finish();
     await this.#lulls.play();
     await this.#edgeChangesMember();
@@ -413,6 +416,14 @@ class Simulation {
     if (this.#world.violation !== null) return;
     for (const { id, life } of group.members)
       if (life !== null) await this.#inspected(life, inspect(this.#setting, id, life));
+  }
+
+  /** Upgrades the remaining old builds, and checks that the newest version is adopted. All later phases may rely on it. */
+  async #completesUpgrade(): Promise<void> {
+    if (isUpgraded(this.#setting) || this.#world.violation !== null) return;
+    for (const node of this.#group.members) node.upgrade();
+    await this.#until("the upgrade is complete", () => isUpgraded(this.#setting), SETTLING_MS);
+    await this.#comesRight();
   }
 
   /** Keeps the simulation running while it awaits an inspection, because a read may have to wait for a file to be renamed. */

@@ -329,6 +329,21 @@ export const CATALOGUE = {
     const groups = [lost(roles, follower, "member_starting"), { at: [follower], kinds: [], starting: /\w/ }];
     return { groups, unready: follower, repair: () => testbed.heal() };
   }),
+  "version-held": (directory, healthyMs) => {
+    // A node reads this array at each start, so the repair can remove the flag by emptying the array.
+    const flags = ["--max-cluster-version", "12"];
+    const inject: Inject<Testbed> = async ({ all }) => ({
+      groups: [{ at: all, kinds: ["cluster_version_held"], failures: 1 }],
+      async repair() {
+        flags.length = 0;
+        for (const node of all) await node.stop().then(() => node.start());
+      },
+    });
+    return on(() => new LoopbackTestbed(directory, flags), inject, { isFromStart: true })(
+      directory,
+      healthyMs,
+    );
+  },
   "edge-killed": edgeFault(loopback, async (edge) => {
     await edge.kill();
     return () => edge.start();

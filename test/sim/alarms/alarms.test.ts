@@ -21,7 +21,7 @@ const WAYS = [
 
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [1, { hasFullDisks: true, workers: 1 }],
-  [3, {}],
+  [3, { hasOldBuilds: true }],
   [1, { hasEdges: true }],
 ];
 

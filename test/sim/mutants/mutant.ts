@@ -26,6 +26,8 @@ function publishersAlone(more: Partial<Profile>): Conditions {
 
 /** In these runs, most faults change the membership. */
 export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, revertChance: 0, files: null });
+/** In these runs, the members are upgraded during the faults. The leader asks for their versions every `topicEmptyMs`. */
+export const UPGRADING = publishersAlone({ hasOldBuilds: true, topicEmptyMs: 20, hostileMs: 3_000 });
 /** In these runs, leaders fail often and each entry is sent separately, so a follower may receive only some of a leader's entries. */
 export const ENTRY_BY_ENTRY = publishersAlone({
   messageBytesMax: 1,

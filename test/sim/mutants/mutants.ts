@@ -22,6 +22,7 @@ import {
   REWRITTEN,
   ROAMERS,
   SHARE_MEMBERS,
+  UPGRADING,
   USERS,
 } from "./mutant.ts";
 import { POWER_CUTS } from "./power-cut-mutants.ts";
@@ -541,6 +542,18 @@ const UPKEEP: readonly Mutant[] = [
       "if (this.#dropsAppends && !this.#options.space.needsSnapshot()) {",
     ),
     shows: /without its messages|has lost/,
+  },
+  {
+    name: "upkeep: a cluster version is adopted though a member does not support it",
+    rule: "ARCHITECTURE: all nodes change their logic at the same log entry",
+    nodes: 3,
+    conditions: UPGRADING,
+    edits: edit(
+      "cluster/cluster-versions.ts",
+      "return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));",
+      "return this.limit;",
+    ),
+    shows: /upgrade: node \d+ supports cluster version/,
   },
   {
     name: "upkeep: a topic ends though something was published since the leader looked",

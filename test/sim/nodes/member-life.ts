@@ -182,7 +182,7 @@ export class MemberLife implements Life {
 
   /** Records every entry in the history before it is applied. */
   #watchEntries(): void {
-    const { id, setting } = this.#host;
+    const { id, clusterVersion, setting } = this.#host;
     const { world, history } = setting;
     const { log } = this.#core.ports.storage;
     intercept(this.replica, "apply", (apply) => (entries) => {
@@ -191,6 +191,11 @@ export class MemberLife implements Life {
       for (const entry of entries)
         history.applied(id, entry, entry.data.byteLength > 0 ? null : changeAt(log, entry.index));
       apply(entries);
+      const adopted = this.replica.machine.clusterVersion;
+      world.check(
+        adopted <= clusterVersion,
+        () => `upgrade: node ${id} supports cluster version ${clusterVersion}, but ${adopted} is adopted`,
+      );
     });
     intercept(this.replica, "restore", (restore) => async (source) => {
       this.restores += 1;

@@ -49,6 +49,8 @@ export interface Host {
   readonly random: Random;
   /** A number that increases each time the node starts. */
   readonly incarnation: number;
+  /** The newest cluster version that this process's build supports. */
+  readonly clusterVersion: number;
   /** Sends the join request to members until one accepts it. */
   readonly join: (member: NewMember) => Promise<JoinTicket>;
   /** Called at each named crash point. It may crash the process. */

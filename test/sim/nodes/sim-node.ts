@@ -3,6 +3,10 @@
 import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.ts";
 import type { Clock } from "../../../src/base/runtime/clock.ts";
 import type { ClusterControl, JoinTicket, NewMember } from "../../../src/replica/cluster-control.ts";
+import {
+  NEWEST_CLUSTER_VERSION,
+  OLDEST_SERVING_VERSION,
+} from "../../../src/state-machine/cluster-version.ts";
 import { seededRandom } from "../../support/seeded-random.ts";
 import { inspect } from "../checkers/inspect.ts";
 import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "../disks/file-stores.ts";
@@ -74,6 +78,9 @@ export class SimNode {
   #sizeNote = "";
   #isBusy = false;
   #lives = 0;
+  /** The newest cluster version of the build that the next start uses, and of the build that the last start used. */
+  #installedVersion: number;
+  #startedVersion = 0;
 
   constructor(options: SimNodeOptions) {
     this.id = options.id;
@@ -83,6 +90,8 @@ export class SimNode {
     this.#chance = options.setting.world.chance.stream(`node ${options.id}`);
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
+    const isOld = options.setting.profile.hasOldBuilds && options.arrival === "founds";
+    this.#installedVersion = isOld ? OLDEST_SERVING_VERSION : NEWEST_CLUSTER_VERSION;
   }
 
   /** Whether the node is neither running, starting nor stopping. */
@@ -116,6 +125,14 @@ export class SimNode {
     history.time.wallIs(this.id, offsetMs);
     world.fault("wall clock jump");
     this.#tell(`its wall clock is wrong by ${offsetMs} ms`);
+  }
+
+  /** Installs the newest build, and restarts the node if it serves with an old one. */
+  upgrade(): void {
+    this.#installedVersion = NEWEST_CLUSTER_VERSION;
+    if (this.#startedVersion === NEWEST_CLUSTER_VERSION) return;
+    this.#tell("gets the newest build");
+    void this.stop();
   }
 
   /** Crashes the node and replaces its disk with an empty one. */
@@ -325,6 +342,7 @@ export class SimNode {
     const disk = new SimDisk(this.#images, scope, wait, base);
     this.#lastDisk = disk;
     this.#lives += 1;
+    this.#startedVersion = this.#installedVersion;
     const host: Host = {
       id: this.id,
       setting,
@@ -335,6 +353,7 @@ export class SimNode {
       arrival: this.arrival,
       random,
       incarnation: this.#lives,
+      clusterVersion: this.#startedVersion,
       join: (member) => join(member, this.#options.door, clock),
       onCrashPoint: (point) => this.#passed(point, scope),
       onExpelled: (code) => this.#expelled(life, code),

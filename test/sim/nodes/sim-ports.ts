@@ -7,7 +7,6 @@ import { Lifecycle } from "../../../src/node/lifecycle.ts";
 import type { PeerGate, PeerNetwork } from "../../../src/node/peers.ts";
 import type { CorePorts, ServingPorts } from "../../../src/node/ports.ts";
 import type { Storage, StorageSpace } from "../../../src/replica/storage.ts";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import { PLENTY, type Profile, topicsMaxOf } from "../profile.ts";
 import { addressOf } from "../world/sim-network.ts";
 import type { Host } from "./setting.ts";
@@ -52,7 +51,7 @@ export function simPorts(
     storage: storageOf(host, space),
     network: (gate) => networkOf(host, gate),
     incarnation: host.incarnation,
-    clusterVersion: NEWEST_CLUSTER_VERSION,
+    clusterVersion: host.clusterVersion,
     ...outward,
     random: host.random,
     metrics: {

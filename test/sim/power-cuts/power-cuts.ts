@@ -227,6 +227,7 @@ async function nothing(): Promise<void> {}
 const FOUNDER = {
   id: "1",
   arrival: "founds",
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   directory: {
     root: "/",
     tag: tagOf("1", 0),

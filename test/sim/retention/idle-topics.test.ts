@@ -9,7 +9,7 @@ import { type RunResult, run } from "../simulation.ts";
 
 test.each([
   ["one node with rules and backlogs", 1, withJobTopics({ hasRules: true, offlineSessions: 1 })],
-  ["three nodes with subscribers", 3, withJobTopics({ subscribers: 2, clients: 1 })],
+  ["three nodes with subscribers", 3, withJobTopics({ subscribers: 2, clients: 1, hasOldBuilds: true })],
   ["edges and workers", 3, withEdges({ hasJobTopics: true, hostileMs: 2_000 })],
 ] as const)(
   "under faults, idle topics are evicted only as documented: %s",

@@ -45,6 +45,7 @@ export function oneGroup({
       },
       retentionAgeMs,
       hasEdges: false,
+      hasOldBuilds: false,
       hasFullDisks: false,
     },
   };

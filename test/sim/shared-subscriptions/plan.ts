@@ -120,6 +120,7 @@ export function groupsProfile(chance: Chance): Partial<Profile> {
     workers: 0,
     hasDelays: false,
     hasUsers: false,
+    hasOldBuilds: chance.stream("old builds").of(0.15),
     hasFullDisks: chance.of(0.05),
     hasEdges: chance.of(0.15),
     edges: { apart: 1, workers: 1, strokeMs: 1_500, queueBytesMax: 2_000, recentBytesMax: 2_000 },

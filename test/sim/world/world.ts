@@ -58,6 +58,8 @@ export interface Counts {
   /** CONNECTs that were accepted. */
   connects: number;
   wipes: number;
+  /** 1 if the run began with old builds, and adopted the newest cluster version in its fault phase. */
+  "upgrades under faults": number;
   refusals: number;
   "sessions expired": number;
   "clean starts": number;
@@ -193,6 +195,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   reads: 0,
   connects: 0,
   wipes: 0,
+  "upgrades under faults": 0,
   refusals: 0,
   "sessions expired": 0,
   "clean starts": 0,
