@@ -4,6 +4,7 @@
  * change cannot silently disable a mutant.
  */
 import { MISHAPS } from "../idle-periods/mishaps.ts";
+import { SHORT_UPGRADE } from "../nodes/upgrade.ts";
 import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.ts";
 import type { RunOptions } from "../simulation.ts";
 
@@ -26,8 +27,13 @@ function publishersAlone(more: Partial<Profile>): Conditions {
 
 /** In these runs, most faults change the membership. */
 export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, revertChance: 0, files: null });
-/** In these runs, the members are upgraded during the faults. The leader asks for their versions every `topicEmptyMs`. */
-export const UPGRADING = publishersAlone({ hasOldBuilds: true, topicEmptyMs: 20, hostileMs: 3_000 });
+/** In these runs, the members are upgraded slowly, so that old and new builds serve side by side for seconds. */
+export const UPGRADING = publishersAlone({
+  ...SHORT_UPGRADE,
+  hostileMs: 20_000,
+  strokeMs: 8_000,
+  files: null,
+});
 /** In these runs, leaders fail often and each entry is sent separately, so a follower may receive only some of a leader's entries. */
 export const ENTRY_BY_ENTRY = publishersAlone({
   messageBytesMax: 1,
