@@ -524,7 +524,11 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a will is not checked when it is published",
     rule: "docs/security/access.md: a will needs the right when it is published",
     nodes: 3,
-    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.ts`, ".mayWrite(will.topic, clientId)", ""),
+    edits: edit(
+      `${MACHINE}/sessions/rules/session-lifecycle.ts`,
+      ".mayWrite(nameToAuthorize(will.topic), clientId)",
+      "",
+    ),
     conditions: USERS,
     shows: /is published, and is not due/,
   },

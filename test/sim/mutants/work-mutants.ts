@@ -242,7 +242,7 @@ const DELAYS: readonly Mutant[] = [
     conditions: delaying({ hasFullDisks: true, clients: 2, hostileMs: 3_000 }),
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.ts`,
-      "mayPublish && mustWait(state, effects)",
+      "will.refusal === undefined && mustWait(state, effects)",
       "false",
     ),
     shows: /published without room/,
