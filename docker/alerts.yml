@@ -247,6 +247,13 @@ groups:
         annotations:
           summary: "a shared subscription has the problem {{ $labels.kind }}; jangada doctor names it, with the remedy"
 
+      - alert: JangadaShareWorkerStalled
+        expr: max by (job, namespace, client) (jangada_shared_worker_stalled_seconds)
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the worker {{ $labels.client }} holds up messages of a shared subscription; jangada doctor names the group"
+
       - alert: JangadaInvalidPayloads
         expr: max by (job, namespace) (jangada:problems{kind="invalid_payloads"})
         labels: { severity: ticket }

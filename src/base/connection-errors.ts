@@ -72,6 +72,11 @@ export const MQTT_ERRORS = {
     reasons: ["AdministrativeAction"],
     manual: "An operator called `DELETE /clients/{id}`. Ask the operator.",
   },
+  ack_timeout: {
+    reasons: ["AdministrativeAction"],
+    manual:
+      "A worker of a shared subscription acknowledged nothing for its group's timeout, while another was idle. Find out why it hangs, or raise the timeout with `jangada share set GROUP --timeout`.",
+  },
   node_down: {
     reasons: ["ServerBusy"],
     manual:

@@ -3,7 +3,6 @@
  */
 
 import type * as Wire from "../../clients/js/src/wire.ts";
-import { NO_REMOVALS } from "../base/texts/removals.ts";
 import { oneOf, toggle } from "../config/kinds.ts";
 import type { CliCommand, Given } from "./base/command.ts";
 import { formatFields, timeText } from "./base/describe.ts";
@@ -26,7 +25,7 @@ const options = {
   },
   yes: {
     kind: toggle(),
-    help: "rm: do not ask before ending a shared subscription whose backlog is past its retention",
+    help: "rm: do not ask before skipping the messages that wait for the session, or for a group that ends with it",
   },
   json: { kind: toggle(), help: "print one line of JSON for each session" },
   ...nodeOptions,
@@ -98,12 +97,7 @@ async function show(base: URL, [id = ""]: readonly string[], given: SessionOptio
 }
 
 async function remove(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
-  // The command names the session's own backlog, but not that of a group which ends with its last worker.
-  await confirmRemovals(given, async () => {
-    const { filters = [] }: { filters?: readonly { filter: string }[] } = await askAbout(base, id, "GET");
-    const isWorker = filters.some(({ filter }) => filter.startsWith("$share/"));
-    return isWorker ? countRemovals(base, { session: id }) : NO_REMOVALS;
-  });
+  await confirmRemovals(given, () => countRemovals(base, { session: id }));
   await askAbout(base, id, "DELETE");
   await print(`forgot ${oneLine(id)}\n`);
 }

@@ -5,11 +5,12 @@ import { shaped } from "../../clients/js/src/base/shape.ts";
 import { json } from "../../clients/js/src/requests/managing.ts";
 import type * as Wire from "../../clients/js/src/wire.ts";
 import { quoted } from "../../common/format.ts";
+import { formatDurationMs } from "../../common/units.ts";
 import { ConfigError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import { textOf } from "../base/runtime/http-request.ts";
 import { dropCauseTexts, endCauseText } from "../base/texts/shared-subscriptions.ts";
-import { count, oneOf, printable, text, toggle } from "../config/kinds.ts";
+import { count, oneOf, orWord, printable, seconds, text, toggle } from "../config/kinds.ts";
 import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.ts";
 import { formatFields, timeText } from "./base/describe.ts";
 import { counted, note, noteWarning, report } from "./base/output.ts";
@@ -37,6 +38,10 @@ const options = {
     printable("USER|@GROUP"),
     "add, set: allow only this user or user group to be a worker, besides administrators; may be repeated (default: everyone who may read the filter)",
   ),
+  timeout: {
+    kind: orWord(seconds(limits.sharedTimeoutSecondsMax), "none", 0),
+    help: "add, set: disconnect a worker that holds messages and acknowledges none for this long, if another is idle (default: 30m)",
+  },
   unset: {
     kind: { ...oneOf(["worker"]), placeholder: "FLAG" },
     help: "set: with worker, let everyone who may read the filter be a worker again",
@@ -44,7 +49,7 @@ const options = {
   all: { kind: toggle(), help: "discard: all dead letters, instead of the messages with the given ids" },
   yes: {
     kind: toggle(),
-    help: "seek, rm: do not ask before removing messages that are past their retention and kept only for this group",
+    help: "seek, rm: do not ask before skipping waiting messages",
   },
   json: jsonOption,
   ...nodeOptions,
@@ -60,8 +65,8 @@ export const share: CliCommand = verbCommand({
   summary: "manage MQTT shared subscriptions: their order, backlog and dead letters",
   options,
   verbs: {
-    add: { takes: ["GROUP"], flags: ["from", "worker"], run: add },
-    set: { takes: ["NAME|GROUP"], flags: ["order", "levels", "worker", "unset"], run: set },
+    add: { takes: ["GROUP"], flags: ["from", "worker", "timeout"], run: add },
+    set: { takes: ["NAME|GROUP"], flags: ["order", "levels", "worker", "timeout", "unset"], run: set },
     ls: { takes: [], run: list },
     show: { takes: ["GROUP"], run: show },
     seek: { takes: ["GROUP", "earliest|latest|ID|TIME"], flags: ["yes"], run: seek },
@@ -73,13 +78,14 @@ export const share: CliCommand = verbCommand({
     rm: { takes: ["GROUP"], flags: ["yes"], run: remove },
   },
   help: `A GROUP is a shared subscription, written in single quotes: '$share/NAME/FILTER'. It begins with its
-first worker and ends with its last. After add, seek or set --worker, it lasts until it is removed.
+first worker and ends with its last. After add, seek or set GROUP, it lasts until it is removed.
 
 Subcommands:
   share add GROUP                   create a group that collects messages even without workers; if
-                                    it exists, keep its backlog, and any workers unless given
+                                    it exists, keep its backlog, and the settings not given
   share set NAME --order ORDER      set the order of all groups $share/NAME/..., even future ones
   share set GROUP --worker USER     name the users that may be its workers
+  share set GROUP --timeout TIME    set how long a worker may hang before it loses its messages
   share ls                          list the groups with their order, workers, backlog and drops
   share show GROUP                  show a group's settings and state
   share seek GROUP POSITION         replay or skip messages; POSITION is earliest, latest, an event
@@ -101,9 +107,9 @@ Workers should subscribe with QoS 1. This keeps all topics devices/ID/... of a d
       "the filter is part of the group: jangada share add '$share/ingest/devices/#'",
     ],
   ],
-  check(verb, _args, { order, levels, worker, unset }) {
-    if (verb === "set" && (order ?? levels ?? worker ?? unset) === undefined)
-      throw new ConfigError("share set needs --order topic, --order none or --worker USER");
+  check(verb, _args, { order, levels, worker, timeout, unset }) {
+    if (verb === "set" && (order ?? levels ?? worker ?? timeout ?? unset) === undefined)
+      throw new ConfigError("share set needs --order topic, --order none, --worker USER or --timeout TIME");
     if (order === "none" && levels !== undefined)
       throw new ConfigError("flag --levels: only with --order topic");
     if (worker !== undefined && unset !== undefined)
@@ -127,6 +133,15 @@ function namedWorkersText({ namedWorkers }: Group): string {
     : `only ${namedWorkers.join(", ")} and administrators may be its workers`;
 }
 
+function timeoutText({ timeoutSeconds }: Group): string {
+  return timeoutSeconds === null ? "no timeout" : `timeout ${formatDurationMs(1_000 * timeoutSeconds)}`;
+}
+
+/** Returns the value of `--timeout` for a request, in which `null` stands for none. */
+function timeoutOf({ timeout }: ShareOptions): number | null | undefined {
+  return timeout === 0 ? null : timeout;
+}
+
 /** Prints the result of a command that also makes a group permanent. */
 function reportChange(given: ShareOptions, group: Group, line: string): Promise<void> {
   const lasting = `it lasts even without workers, until you run: jangada share rm ${quoted(group.name)}`;
@@ -134,7 +149,8 @@ function reportChange(given: ShareOptions, group: Group, line: string): Promise<
 }
 
 async function add(base: URL, [name = ""]: readonly string[], given: ShareOptions): Promise<void> {
-  const request = { ...groupRoute(name, ""), ...json({ from: given.from, workers: given.worker }) };
+  const settings = { from: given.from, workers: given.worker, timeoutSeconds: timeoutOf(given) };
+  const request = { ...groupRoute(name, ""), ...json(settings) };
   // Use the low-level `open`, because only the HTTP status says whether the group was created.
   const { head, body } = await withRetryAfter(() => open(base, { method: "PUT", ...request }));
   const group = shaped<Group>(jsonOf(await textOf(body)), GROUP);
@@ -150,10 +166,15 @@ async function add(base: URL, [name = ""]: readonly string[], given: ShareOption
 
 async function set(base: URL, [name = ""]: readonly string[], given: ShareOptions): Promise<void> {
   const { shares } = clientOf(base);
-  const { order, levels, worker, unset } = given;
-  if ((worker ?? unset) !== undefined) {
-    const group = await shares.change(name, { workers: worker ?? null });
-    await reportChange(given, group, `changed ${name}: ${namedWorkersText(group)}`);
+  const { order, levels, worker, timeout, unset } = given;
+  if ((worker ?? timeout ?? unset) !== undefined) {
+    const workers = unset === undefined ? worker : null;
+    const group = await shares.change(name, { workers, timeoutSeconds: timeoutOf(given) });
+    const changes = [
+      workers !== undefined && namedWorkersText(group),
+      timeout !== undefined && timeoutText(group),
+    ];
+    await reportChange(given, group, `changed ${name}: ${changes.filter(Boolean).join("; ")}`);
   }
   if ((order ?? levels) === undefined) return;
   const change = await shares.set(name, { order: order ?? "topic", levels });

@@ -155,7 +155,11 @@ export function startMonitoring(
   );
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
-  registerGroupMetrics(metrics, () => machine().shares.byNumber.values());
+  registerGroupMetrics(
+    metrics,
+    () => machine().shares.byNumber.values(),
+    () => machine().calendar.logTimeOf(clock.nowMs()),
+  );
   registerProblemMetrics(metrics, overview, links, clock);
   metrics.total(
     "dropped_log_lines",

@@ -23,6 +23,12 @@ export const BASE_FORMAT_VERSION = 11;
  * be stored. Such letters can be redriven and discarded.
  */
 export const REFUSED_LETTERS_SINCE = 13;
+/** A shared subscription disconnects a worker that hangs, and does not blame one that leaves properly. */
+export const WORKER_TIMEOUTS_SINCE = 13;
+/** A shared subscription that an operator has created collects QoS 0 messages too. */
+export const QOS0_BACKLOGS_SINCE = 13;
+/** Shared subscriptions and consumers count the waiting messages that an operator skips. */
+export const SKIP_COUNTS_SINCE = 13;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

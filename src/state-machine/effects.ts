@@ -244,7 +244,7 @@ export function nodeOfProcess(process: string): string {
  * Why the cluster closes a client's connection: another connection took over the client id, an operator
  * closed it, its node was declared dead, or its credentials or a permission in use were revoked.
  */
-export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
+export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked" | "ack_timeout";
 
 /** A message of a shared subscription that is assigned to one subscriber. */
 export interface SharedItem {

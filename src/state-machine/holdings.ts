@@ -122,6 +122,8 @@ export interface BacklogCursor {
   readonly user: string;
   /** Whether the messages are kept even beyond the limit on backlogs, at which publishes are refused instead. */
   readonly isLossless?: boolean;
+  /** Set if a shared subscription needs QoS 0 messages too, as a consumer always does. */
+  readonly hasQos0?: true;
   /** The filters of topics that are left out, although they match `filter`, which then has a wildcard. */
   readonly except?: readonly string[];
   /**

@@ -1,6 +1,11 @@
 /** Asks the node what an action would remove, and words the answer for a confirmation. */
 import { formatCount, formatNumber } from "../../../common/format.ts";
-import { type Removals, removalsText, removesAny } from "../../../src/base/texts/removals.ts";
+import {
+  lossSentences,
+  type Removals,
+  removalsText,
+  skippingText,
+} from "../../../src/base/texts/removals.ts";
 import { request } from "./api.ts";
 
 /** The timeout for a count. It is long because the node may scan all its files. */
@@ -12,14 +17,13 @@ export async function countRemovals(action: object): Promise<Removals> {
 }
 
 /**
- * Returns a sentence that says what is lost, or "" if nothing is. For a change of retention, `total` is the
+ * Returns the sentences that say what is skipped or lost, or "" if nothing is. For a change of retention, `total` is the
  * number of messages that the affected topics have.
  */
 export function lossText(removals: Removals, total = 0): string {
-  if (!removesAny(removals)) return "";
   const isPart = removals.messages > 0 && removals.messages <= total;
   const lost = isPart
     ? `${formatNumber(removals.messages)} of ${formatCount(total, "message")}`
     : removalsText(removals);
-  return `This removes ${lost} for good.`;
+  return lossSentences(lost, skippingText(removals));
 }

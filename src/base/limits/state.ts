@@ -79,6 +79,9 @@ export const stateLimits = {
   sharedSlowTrialMs: 5_000,
   /** How long a worker is kept free for such a message. It is longer than a usual Keep Alive takes to expire. */
   sharedTrialMsMax: 120_000,
+  /** A shared subscription's timeout for workers that acknowledge nothing, and the most that an operator may set. */
+  sharedTimeoutMs: 1_800_000,
+  sharedTimeoutSecondsMax: 2_592_000,
   /** The most shared subscriptions of one user that have dead letters, unless an operator has created them. */
   sharesWithLettersPerUserMax: 1_000,
   /** The most shared subscriptions without dead letters whose counts are remembered after they have ended. */

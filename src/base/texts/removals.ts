@@ -1,6 +1,6 @@
 /** Describes what an action removes, in the same words for the command line and the dashboard. */
 
-import { formatCount } from "../../../common/format.ts";
+import { escaped, formatCount } from "../../../common/format.ts";
 
 /** What an action removes for good. An optional count is absent if it is 0. */
 export interface Removals {
@@ -17,6 +17,10 @@ export interface Removals {
   readonly deadLetters?: number | undefined;
   /** The number of delayed messages that are cancelled. A schedule counts as one. */
   readonly delayed?: number | undefined;
+  /** The number of messages that wait for a session, group or consumer, and that it will not get. They may stay stored. */
+  readonly skipped?: number | undefined;
+  /** The shared subscriptions that end with their last worker's session, and so skip messages. */
+  readonly endedGroups?: readonly string[] | undefined;
   /** Set if more may be removed, because the node could not read its stored messages to count them. */
   readonly incomplete?: boolean | undefined;
 }
@@ -38,7 +42,22 @@ export function removalsText(removals: Removals): string {
   return parts.length < 2 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
 }
 
-/** Returns whether the action removes anything, or might. */
+/** Says what is skipped, as in "skip 16 waiting messages and end the group $share/a/b". Returns "" for nothing. */
+export function skippingText({ skipped = 0, endedGroups = [] }: Removals): string {
+  if (skipped === 0) return "";
+  const [first, ...others] = endedGroups;
+  const more = others.length > 0 ? ` and ${others.length} more` : "";
+  return `skip ${formatCount(skipped, "waiting message")}${first ? ` and end the group ${escaped(first)}${more}` : ""}`;
+}
+
+/** Returns whether the action removes or skips anything, or might. */
 export function removesAny(removals: Removals): boolean {
-  return removalsText(removals) !== "";
+  return removalsText(removals) + skippingText(removals) !== "";
+}
+
+/** Returns the sentences with which a user is asked. `lost` is from `removalsText`, and `skipping` from `skippingText`. */
+export function lossSentences(lost: string, skipping: string): string {
+  return [skipping && `This will ${skipping}.`, lost && `This removes ${lost} for good.`]
+    .filter(Boolean)
+    .join(" ");
 }

@@ -18,6 +18,7 @@ const DROP_CAUSES = [
   ["noWorker", "no worker"],
   ["workerLeft", "worker left"],
   ["undeliverable", "undeliverable"],
+  ["skipped", "skipped by a seek"],
 ] as const;
 
 /** Lists the causes for which a group has dropped messages, such as "worker left: 20". */

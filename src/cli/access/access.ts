@@ -5,7 +5,7 @@
 import type * as Wire from "../../../clients/js/src/wire.ts";
 import { ANONYMOUS, EVERYONE } from "../../base/access/model.ts";
 import { ConfigError } from "../../base/errors.ts";
-import { NO_REMOVALS, removalsText } from "../../base/texts/removals.ts";
+import { NO_REMOVALS, removalsText, skippingText } from "../../base/texts/removals.ts";
 import { path, text, toggle } from "../../config/kinds.ts";
 import { type CliCommand, type Given, jsonOption } from "../base/command.ts";
 import { ClientFailure } from "../base/failure.ts";
@@ -13,7 +13,7 @@ import { counted, note, noteWarning, oneLine, print, report } from "../base/outp
 import { warnUnlessNfc } from "../base/unicode-form.ts";
 import { verbCommand } from "../base/verbs.ts";
 import { call, clientOf } from "../remote/api.ts";
-import { confirmRemovals } from "../remote/confirmation.ts";
+import { confirmRemovals, wouldText } from "../remote/confirmation.ts";
 import { nodeOptions, selectNode } from "../remote/select-node.ts";
 import { formatGrant, formatImported, formatSuggestedGrant, importAccess } from "./api.ts";
 import { unlessLockedOut } from "./lockout.ts";
@@ -135,7 +135,8 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
   const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;
   await report(given, response, [...changes, changes.length === 0 ? "nothing to change" : sum]);
   await warn(response.warnings ?? []);
-  if (response.removes) await warn([`this would remove ${removalsText(response.removes)}`]);
+  if (response.removes)
+    await warn([wouldText(removalsText(response.removes), skippingText(response.removes))]);
   if (!isDry && !response.closed && changes.length > 0)
     await warn(openNodeWarnings(base), stoppedDelayWarnings(base));
 }

@@ -62,7 +62,7 @@ const options = {
   all: { kind: toggle(), help: "discard: all dead letters, instead of the jobs with the given ids" },
   yes: {
     kind: toggle(),
-    help: "add, set, seek, rm: do not ask before removing messages that are past their retention and kept only for this consumer",
+    help: "add, set, seek, rm: do not ask before skipping waiting messages",
   },
   json: jsonOption,
   ...nodeOptions,

@@ -1,5 +1,5 @@
 /**
- * Obtains the user's consent before a command removes messages that it does not name: a question in a
+ * Obtains the user's consent before a command removes or skips messages that it does not name: a question in a
  * terminal, and `--yes` elsewhere.
  */
 
@@ -8,7 +8,14 @@ import { shaped } from "../../../clients/js/src/base/shape.ts";
 import { json } from "../../../clients/js/src/requests/managing.ts";
 import type * as Wire from "../../../clients/js/src/wire.ts";
 import { ConfigError } from "../../base/errors.ts";
-import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../base/texts/removals.ts";
+import {
+  lossSentences,
+  NO_REMOVALS,
+  type Removals,
+  removalsText,
+  removesAny,
+  skippingText,
+} from "../../base/texts/removals.ts";
 import { ClientFailure } from "../base/failure.ts";
 import { sendTo } from "./api.ts";
 
@@ -46,15 +53,20 @@ export async function ask(question: string): Promise<void> {
   if (!/^y(es)?$/i.test(response.trim())) throw new ClientFailure("cancelled", "nothing was changed");
 }
 
-/** Returns only if the user agrees to lose `lost`, such as "3 messages". Throws `ConfigError` without a terminal. */
-export async function confirmLoss(lost: string): Promise<void> {
-  if (!hasTerminal()) throw new ConfigError(`this would remove ${lost}; add --yes to do it`);
-  await ask(`This removes ${lost} for good. Go ahead?`);
+/** Says what a command would do. `lost` is what it removes, such as "3 messages", and `skipping` is from `skippingText`. */
+export function wouldText(lost: string, skipping: string): string {
+  return `this would ${[skipping, lost && `remove ${lost}`].filter(Boolean).join(", and ")}`;
+}
+
+/** Returns only if the user agrees to the loss. Throws `ConfigError` without a terminal. */
+export async function confirmLoss(lost: string, skipping = ""): Promise<void> {
+  if (!hasTerminal()) throw new ConfigError(`${wouldText(lost, skipping)}; add --yes to do it`);
+  await ask(`${lossSentences(lost, skipping)} Go ahead?`);
 }
 
 /** Returns only if `--yes` is given, the `count` finds nothing to remove, or the user agrees. */
 export async function confirmRemovals({ yes }: Consent, count: () => Promise<Removals>): Promise<void> {
   if (yes === true) return;
   const removes = await count();
-  if (removesAny(removes)) await confirmLoss(removalsText(removes));
+  if (removesAny(removes)) await confirmLoss(removalsText(removes), skippingText(removes));
 }

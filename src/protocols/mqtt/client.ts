@@ -18,7 +18,7 @@ import { type Connection, type PacketHandler, Pause } from "./connection.ts";
 import type { ServerContext } from "./context.ts";
 import type { ClientSession } from "./delivery/context.ts";
 import { MqttDelivery } from "./delivery/delivery.ts";
-import { announcedReasons, departureOf, watchTakeover } from "./departure.ts";
+import { announcedReasons, blamedMessages, departureOf, watchTakeover } from "./departure.ts";
 import { Intake, type IntakeClient } from "./intake.ts";
 import { KeepAlive, type KeepAliveClient } from "./keep-alive.ts";
 import { type PacedClient, Pacer } from "./pacer.ts";
@@ -60,6 +60,7 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [MqttRefusalCode, str
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
   node_down: ["node_down", "the cluster lost contact with this node"],
+  ack_timeout: ["ack_timeout", "no acknowledgement within the timeout of a shared subscription"],
   revoked: [
     "not_authorized",
     "the credentials are no longer valid, or a permission that this client uses was revoked: connect again",
@@ -513,6 +514,7 @@ export class Client
       expirySeconds: this.#expirySeconds,
       sentThrough,
       ...announcedReasons(this.context.broker.state, departure),
+      ...blamedMessages(this.context.broker.state, departure, this.#delivery?.exchanges.leading),
     });
   }
 

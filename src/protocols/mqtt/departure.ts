@@ -2,9 +2,11 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { StateQueries } from "../../replica/broker.ts";
 import type { ClientEvents } from "../../services/overview/clients/events.ts";
+import { WORKER_TIMEOUTS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { CloseSessionCommand } from "../../state-machine/command.ts";
 import { DISCONNECTED, type DisconnectReason } from "../connection-log.ts";
 import type { Connection } from "./connection.ts";
+import type { LeadingMessages } from "./delivery/leading-messages.ts";
 import type { DisconnectPacket } from "./packets/disconnect.ts";
 import { Reason } from "./packets/reason-codes.ts";
 
@@ -29,6 +31,18 @@ export function announcedReasons(
 ): Pick<CloseSessionCommand, "reason" | "clientReason"> {
   if (!presences.announcesClients) return {};
   return clientReason === undefined ? { reason: code } : { reason: code, clientReason };
+}
+
+/** Returns the field of a `close-session` command that excuses a worker which has left with a clean DISCONNECT. */
+export function blamedMessages(
+  { clusterVersion }: StateQueries,
+  { code, clientReason }: DisconnectReason,
+  leading: LeadingMessages | null | undefined,
+): Pick<CloseSessionCommand, "blamed"> {
+  const isClean =
+    code === DISCONNECTED.code && (clientReason?.reasonCode ?? Reason.Success) === Reason.Success;
+  const blamed = leading?.positions;
+  return isClean && blamed !== undefined && clusterVersion >= WORKER_TIMEOUTS_SINCE ? { blamed } : {};
 }
 
 /**

@@ -45,6 +45,7 @@ import type { ViewsByMember } from "./members/member-views.ts";
 import { History, type HistorySources } from "./statistics/history.ts";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.ts";
 import { type Metered, STEP_MS } from "./statistics/meters.ts";
+import { SkippedMessages } from "./statistics/skipped.ts";
 import { searchTopics, type TopicSearch } from "./statistics/topic-ranks.ts";
 import { UnreadCounter } from "./statistics/unread.ts";
 
@@ -81,6 +82,7 @@ const ROWS = 10;
 
 export class Overview {
   readonly lags: Lags;
+  readonly skipped: SkippedMessages;
   readonly stalled: StalledConsumers;
   readonly #sources: OverviewSources;
   readonly #history: History;
@@ -91,6 +93,7 @@ export class Overview {
   constructor(sources: OverviewSources) {
     this.#sources = sources;
     this.lags = new Lags(sources);
+    this.skipped = new SkippedMessages(sources);
     this.stalled = new StalledConsumers(sources);
     this.#history = new History(sources);
     this.#stoppedDelays = new StoppedDelays(sources.clock);

@@ -127,7 +127,7 @@ export class NeededMessages {
   /**
    * How far sessions and shared subscriptions have read, by topic filter. Retention keeps only QoS 1 and 2
    * messages for them. Consumers have a separate index (`#ofConsumers`), because QoS 0 messages are kept for
-   * them too.
+   * them too. A shared subscription that collects QoS 0 counts as a consumer.
    */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
@@ -298,7 +298,8 @@ export class NeededMessages {
   }
 
   *#otherCursors(): Iterable<readonly [BacklogCursor, CursorIndex]> {
-    for (const cursor of this.#machine().shares.cursors()) yield [cursor, this.#ofSessions];
+    for (const cursor of this.#machine().shares.cursors())
+      yield [cursor, cursor.hasQos0 ? this.#ofConsumers : this.#ofSessions];
     for (const cursor of this.#machine().consumers.cursors()) yield [cursor, this.#ofConsumers];
   }
 

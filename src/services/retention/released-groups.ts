@@ -5,7 +5,7 @@ import type { SharedGroupView } from "../../state-machine/shared-subscriptions/g
 import type { BacklogRelease } from "./control.ts";
 
 /** Returns whether a change removes the group, or the sessions of all its workers, so that it ends. */
-function ends({ number, isKept, members }: SharedGroupView, release: BacklogRelease): boolean {
+export function ends({ number, isKept, members }: SharedGroupView, release: BacklogRelease): boolean {
   const { endsSession = () => false, group } = release;
   const isRemoved = group?.number === number && group.seek === undefined;
   if (isKept && !isRemoved) return false;

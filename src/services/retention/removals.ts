@@ -11,7 +11,7 @@ import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/t
 import type { NodeBroker, TopicView } from "../../replica/broker.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
 import type { RetentionSurvey } from "../../store/retention-store.ts";
-import type { RetentionControl } from "./control.ts";
+import type { BacklogRelease } from "./control.ts";
 import { countErasedLetters } from "./erased-letters.ts";
 
 type Broker = Pick<NodeBroker, "topics" | "messages" | "state" | "head">;
@@ -108,10 +108,10 @@ export async function removedWithImports(broker: Broker, filter: string): Promis
   return { ...sumOf(companions), topics: companions.length };
 }
 
-/** Counts what goes with users: their delayed messages, and the messages that only their sessions keep. */
+/** Counts what goes with users: their delayed messages, and the backlogs of their sessions. */
 export async function removedWithUsers(
   broker: Broker,
-  retention: Pick<RetentionControl, "previewRelease">,
+  preview: (release: BacklogRelease) => Promise<Removals>,
   users: ReadonlySet<string>,
 ): Promise<Removals> {
   if (users.size === 0) return NO_REMOVALS;
@@ -121,7 +121,7 @@ export async function removedWithUsers(
   });
   const endsSession = ({ identity: { by, user } }: Session): boolean => by === "password" && users.has(user);
   const hasSessions = broker.state.sessions.ofUsers(users).some(endsSession);
-  const removes = hasSessions ? await retention.previewRelease({ endsSession }) : NO_REMOVALS;
+  const removes = hasSessions ? await preview({ endsSession }) : NO_REMOVALS;
   return { ...removes, ...(delayed > 0 && { delayed }) };
 }
 

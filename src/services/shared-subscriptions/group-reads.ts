@@ -36,7 +36,7 @@ export async function readFromCursor(
   parts: QueueParts,
   group: SharedGroupView,
 ): Promise<FillGroupCommand | null> {
-  const { revision, due } = group.stored;
+  const { revision, due, qos0From } = group.stored;
   if (due === null) return null;
   const { after } = due;
   const filters = filterSetOf([group.filter]);
@@ -46,7 +46,7 @@ export async function readFromCursor(
     wanted: group.queue.wanted,
     isUnread: ({ topic }) => !isFinalDeadTopic(topic.name),
   });
-  const hasGap = parts.broker.messages.trimmedThrough(filters, after, through, true) > after;
+  const hasGap = parts.broker.messages.trimmedThrough(filters, after, through, qos0From === 0) > after;
   return {
     kind: "fill-group",
     group: group.number,
@@ -66,7 +66,7 @@ export async function readFromBookmarks(
   all: Iterable<Readonly<Bookmark>>,
   wanted: number,
 ): Promise<FillGroupCommand | null> {
-  const { revision } = group.stored;
+  const { revision, qos0From } = group.stored;
   const sorted = [...all].sort((a, b) => a.position - b.position);
   const after = (sorted[0]?.position ?? 0) - 1;
   const bookmarks = sorted
@@ -84,14 +84,14 @@ export async function readFromBookmarks(
   });
   const hasGap = bookmarks.some(
     ({ topicId, position }) =>
-      parts.store.trimmedThrough({ ids: [topicId] }, position - 1, through, true) >= position,
+      parts.store.trimmedThrough({ ids: [topicId] }, position - 1, through, qos0From === 0) >= position,
   );
   return { kind: "fill-group", group: group.number, revision, topics, after, through, hasGap, messages };
 }
 
 async function read(
   parts: QueueParts,
-  { stored: { replayThrough } }: SharedGroupView,
+  { stored }: SharedGroupView,
   { topics, after, through, wanted, isUnread }: Reading,
 ): Promise<Pick<FillGroupCommand, "through" | "messages">> {
   const messagesMax = Math.min(wanted, limits.catchUpPageMessagesMax);
@@ -104,11 +104,11 @@ async function read(
       through,
       messagesMax: messagesMax - found.length,
       bytesMax: limits.fillBytesMax,
-      isBacklog: at >= replayThrough,
+      isBacklog: at >= stored.replayThrough && stored.qos0From === 0,
     });
     for (const message of messages) {
       const { position, topic, qos } = message;
-      if ((qos === 0 && position > replayThrough) || !isUnread(message)) continue;
+      if ((qos === 0 && !stored.includesQos0At(position)) || !isUnread(message)) continue;
       const isExpired = hasExpired(parts, message);
       found.push({ position, topicId: topic.id, qos: isExpired ? 0 : qos, isExpired });
     }

@@ -8,6 +8,9 @@ import type {
 /** The disconnects that a message may cause among other messages, before it is sent alone. */
 const BATCH_DISCONNECTS = 2;
 
+/** How long a worker may hold up messages before it is reported, unless half of the group's timeout is shorter. */
+const STALLED_MS = 60_000;
+
 /** How many of a group's topics a connected worker may get. */
 export const READABLE_PARTS = ["all", "some", "none"] as const;
 export type ReadablePart = (typeof READABLE_PARTS)[number];
@@ -51,6 +54,18 @@ export function isStuck({ outcomes: { suspects } }: SharedGroupView): boolean {
   );
 }
 
+/**
+ * Returns the workers that have long acknowledged nothing while another is idle, longest first. One that has a
+ * single message, with none waiting, holds up nothing, and may just have a long job.
+ */
+export function stalledWorkers(group: SharedGroupView, nowMs: number): SharedMemberView[] {
+  const silentMsMax = Math.min(STALLED_MS, group.timeoutMs / 2 || STALLED_MS);
+  const waiting = group.waiting - withheldIn(group);
+  return group.busyBesideIdle
+    .filter(({ count, silentSinceMs }) => count + waiting > 1 && nowMs - silentSinceMs >= silentMsMax)
+    .sort((one, other) => one.silentSinceMs - other.silentSinceMs);
+}
+
 export function droppedBy({ outcomes }: SharedGroupView): number {
   return Object.values(outcomes.dropped).reduce((sum, count) => sum + count);
 }
@@ -58,6 +73,6 @@ export function droppedBy({ outcomes }: SharedGroupView): number {
 /** Returns whether a message that matches the group's filter waits for a worker, in memory or on disk. */
 export function isInBacklog({ queue, stored }: SharedGroupView, message: StoredMessage): boolean {
   const { position, topic, qos } = message;
-  const isDue = qos > 0 || position <= stored.replayThrough;
+  const isDue = qos > 0 || stored.includesQos0At(position);
   return queue.backlog.has(position) || (isDue && stored.has({ position, topicId: topic.id }));
 }

@@ -2,7 +2,7 @@
  * Encodes the commands of consumers (work queues over topics) for the Raft log. Each row lists the fields
  * that follow a command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
- *     put      name revision settings seek pause redrives
+ *     put      name revision settings seek pause flags [skipped]
  *     delete   consumer
  *     pull     consumer pull max waitMs
  *     ack      consumer count (job lease outcome [afterMs reason])...
@@ -63,6 +63,8 @@ const TARGETS = ["job", "letter", "letters"] as const;
 /** The flag bits of an encoded `fill` command. */
 const REDRIVE = 1;
 const HAS_AS_OF = 2;
+/** The flag bits of an encoded `put` command are `REDRIVE` and this one. */
+const HAS_SKIPPED = 2;
 
 export const PUT_CONSUMER_CODEC: CommandCodec<PutConsumerCommand> = {
   code: [FIRST_BYTE, 0],
@@ -201,19 +203,22 @@ function writePut(writer: ByteWriter, command: PutConsumerCommand): void {
   writeConsumerSettings(writer, command.settings);
   writeOptional(writer, command.seek);
   writer.byte(PAUSES.indexOf(command.isPaused));
-  writer.byte(Number(command.redrives));
+  writer.byte((command.redrives ? REDRIVE : 0) | (command.skipped === undefined ? 0 : HAS_SKIPPED));
+  if (command.skipped !== undefined) writer.varint(command.skipped);
 }
 
 function readPut(reader: ByteReader): PutConsumerCommand {
-  return {
-    kind: "put-consumer",
+  const fields = {
     name: reader.text(),
     revision: reader.varint(),
     settings: readConsumerSettings(reader),
     seek: readOptional(reader),
     isPaused: reader.oneOf(PAUSES),
-    redrives: reader.flag(),
   };
+  const flags = reader.byte();
+  if (flags >= 2 * HAS_SKIPPED) throw reader.malformed("unknown flag");
+  const skipped = (flags & HAS_SKIPPED) === 0 ? {} : { skipped: reader.varint() };
+  return { kind: "put-consumer", ...fields, redrives: (flags & REDRIVE) !== 0, ...skipped };
 }
 
 function hasReason(outcome: JobAcknowledgement["outcome"]): boolean {

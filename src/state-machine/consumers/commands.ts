@@ -72,6 +72,8 @@ export interface PutConsumerCommand {
   readonly isPaused: boolean | null;
   /** Whether to deliver the consumer's dead letters again. */
   readonly redrives: boolean;
+  /** How many waiting messages the seek or the new filters skip, if any. Added in cluster version 13. */
+  readonly skipped?: number;
 }
 
 export interface OfConsumer {

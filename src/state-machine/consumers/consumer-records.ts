@@ -25,7 +25,7 @@
  *
  * Format version 10 adds `history` (queue-history.ts) after `aside`. `status` has the flags `PAUSED` and, from
  * cluster version 12, `FULL`. Format version 12 adds `permissions` (consumer-permissions.ts) after `history`, and
- * `denied` to each pull.
+ * `denied` to each pull. Format version 13 adds the count `skipped` after `dead`.
  *
  * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
  * the broker process that pushes the jobs or holds that request; an empty `node` means none:
@@ -62,6 +62,7 @@ import { type Consumer, JOB_STATES } from "./consumer-view.ts";
 import { JobState, type JobTable, PAGE_JOBS } from "./job-table.ts";
 
 const RECORD_VERSION_WITHHELD = 12;
+const RECORD_VERSION_SKIPPED = 13;
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
 const TIMES = ["failingSinceMs", "probeAtMs", "leaderlessSinceMs"] as const;
@@ -174,8 +175,10 @@ function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
 
 function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   const { lastError, table, pulls, letters, setsAside, history, permissions } = consumer;
-  const hasPermissions = !permissions.isEmpty || pulls.some(({ denied }) => denied.length > 0);
-  if (hasPermissions) writer.byte(RECORD_VERSION_WITHHELD);
+  const hasSkipped = consumer.counts.skipped > 0;
+  const hasPermissions = hasSkipped || !permissions.isEmpty || pulls.some(({ denied }) => denied.length > 0);
+  if (hasSkipped) writer.byte(RECORD_VERSION_SKIPPED);
+  else if (hasPermissions) writer.byte(RECORD_VERSION_WITHHELD);
   else writer.byte(setsAside ? RECORD_VERSION_DROPS : RECORD_VERSION);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
@@ -194,6 +197,7 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   writer.varint(letters.cursor);
   writer.varint(letters.redrivenThrough);
   for (const name of COUNTS) writer.varint(consumer.counts[name]);
+  if (hasSkipped) writer.varint(consumer.counts.skipped);
   writer.varint(table.nextNumber);
   if (setsAside) {
     writeAside(writer, consumer);
@@ -229,7 +233,7 @@ export function decodeConsumer(
   const hasHistory = (value[0] ?? 0) >= RECORD_VERSION_DROPS;
   const hasPermissions = (value[0] ?? 0) >= RECORD_VERSION_WITHHELD;
   const older = hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION_PAGED;
-  const newest = hasPermissions ? RECORD_VERSION_WITHHELD : older;
+  const newest = hasPermissions ? RECORD_VERSION_SKIPPED : older;
   const reader = isPaged ? openRecord(value, newest) : openUsersRecord(value);
   const number = recordNumberOf("c", key);
   const made = {
@@ -252,6 +256,7 @@ export function decodeConsumer(
   consumer.letters.cursor = reader.varint();
   consumer.letters.redrivenThrough = reader.varint();
   for (const name of COUNTS) consumer.counts[name] = reader.varint();
+  if (value[0] === RECORD_VERSION_SKIPPED) consumer.counts.skipped = reader.varint();
   consumer.table.nextNumber = reader.varint();
   if (isPaged) readAside(reader, consumer);
   else loadJobs(consumer, reader.list(readJob));

@@ -113,6 +113,7 @@ export class ConsumerState implements Consumer {
     done: 0,
     retried: 0,
     lost: 0,
+    skipped: 0,
     buried: 0,
     dead: 0,
     received: 0,
@@ -290,6 +291,10 @@ export class ConsumerState implements Consumer {
     for (const { state, behind } of this.table.all())
       if (state === "waiting" && behind?.state === "leased" && behind.blamedFrom === 0) return true;
     return false;
+  }
+
+  jobs(): Iterable<ConsumerJob> {
+    return this.table.all();
   }
 
   job(number: number): ConsumerJob | undefined {

@@ -73,6 +73,8 @@ export interface ConsumerCounts {
   retried: number;
   /** The number of jobs that could not be processed because retention had already deleted their message. */
   lost: number;
+  /** The number of waiting messages that an operator skipped, with a seek or by changing the filters. */
+  skipped: number;
   /**
    * The total number of dead letters written. `dead` counts only those that have not been redriven or
    * discarded.
@@ -148,6 +150,7 @@ export interface Consumer {
   readonly dying: ReadonlySet<ConsumerJob>;
   /** Returns whether a bridge's user may write `topic`. */
   mayWrite(topic: string): boolean;
+  jobs(): Iterable<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
   /** Returns the unfinished job for the message at `position`, if there is one. It scans the whole table. */
   jobAt(position: number): ConsumerJob | undefined;

@@ -104,6 +104,8 @@ export const RECORD_VERSION_UNCONFIRMED = 11;
 export const RECORD_VERSION_EVICTION = 12;
 /** The format version of a shared subscription's records with the fields that cluster version 12 added. */
 export const RECORD_VERSION_STORED_GROUP = 12;
+/** The version of the records of a shared subscription and its members that have the fields for timeouts. */
+export const RECORD_VERSION_TIMEOUT = 13;
 
 export const META_KEY = "m";
 

@@ -5,7 +5,8 @@
  *
  *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
- *     close        flags session epoch [expirySeconds] sentThrough [reason] [reasonCode reasonString]
+ *     close        flags session epoch [expirySeconds] sentThrough [count blamed...] [reason]
+ *                  [reasonCode reasonString]
  *     displace     flags clientId
  *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [historyAfter]
  *     unsubscribe  session epoch count (filter share)...
@@ -78,7 +79,8 @@ const CLOSE_WITH_WILL = 0x01;
 const CLOSE_EXPIRY = 0x02;
 const CLOSE_REASON = 0x04;
 const CLOSE_CLIENT_REASON = 0x08;
-const CLOSE_BITS = 0x0f;
+const CLOSE_BLAMED = 0x10;
+const CLOSE_BITS = 0x1f;
 
 /**
  * The flag bit, in the encoded command that disconnects a client, that says to delete the client's session
@@ -260,16 +262,18 @@ function encodeWill(writer: ByteWriter, will: Will): void {
 }
 
 function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
-  const { expirySeconds, clientReason } = command;
+  const { expirySeconds, clientReason, blamed } = command;
   let flags = 0;
   if (command.withWill) flags |= CLOSE_WITH_WILL;
   if (expirySeconds !== null) flags |= CLOSE_EXPIRY;
   if (command.reason !== undefined) flags |= CLOSE_REASON;
   if (clientReason !== undefined) flags |= CLOSE_CLIENT_REASON;
+  if (blamed !== undefined) flags |= CLOSE_BLAMED;
   writer.byte(flags);
   writeConnection(writer, command);
   if (expirySeconds !== null) writer.varint(expirySeconds);
   writer.varint(command.sentThrough);
+  if (blamed !== undefined) for (const value of [blamed.length, ...blamed]) writer.varint(value);
   if (command.reason !== undefined) writer.text(command.reason);
   if (clientReason === undefined) return;
   writer.byte(clientReason.reasonCode);
@@ -422,6 +426,7 @@ function decodeClose(reader: ByteReader): CloseSessionCommand {
   const connection = readConnection(reader);
   const expirySeconds = (flags & CLOSE_EXPIRY) !== 0 ? reader.varint() : null;
   const sentThrough = reader.varint();
+  const blamed = (flags & CLOSE_BLAMED) === 0 ? {} : { blamed: reader.list(() => reader.varint()) };
   const withWill = (flags & CLOSE_WITH_WILL) !== 0;
   const reason = (flags & CLOSE_REASON) === 0 ? {} : { reason: reader.sharedText() };
   const ofClient =
@@ -436,6 +441,7 @@ function decodeClose(reader: ByteReader): CloseSessionCommand {
     sentThrough,
     ...reason,
     ...ofClient,
+    ...blamed,
   };
 }
 

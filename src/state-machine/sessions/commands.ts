@@ -137,6 +137,11 @@ export interface CloseSessionCommand extends OfSession {
   readonly reason?: string;
   /** The reason that the client itself gave, if any. Like `reason`, it is set only for `$clients/`. */
   readonly clientReason?: ClientReason;
+  /**
+   * If set, the disconnect counts only against the shared subscriptions' messages at these stream positions. Added
+   * in cluster version 13.
+   */
+  readonly blamed?: readonly number[];
 }
 
 /**

@@ -3,7 +3,7 @@
  * is a list preceded by its length.
  *
  *     set-share            name order levels
- *     put-group            share filter flag [count worker...] flag [after messages]
+ *     put-group            share filter flags [count worker...] flag [after messages] [timeoutMs] [skipped]
  *     delete-group         group
  *     fill-group           group revision flag [count topicId...] after through hasGap count (step topicId kind)...
  *     fill-group-letters   group after through count (position topicId topic)...
@@ -32,6 +32,11 @@ import {
 
 const FIRST_BYTE = 0xa0;
 
+/** The flags of `put-group`. */
+const HAS_WORKERS = 1;
+const HAS_TIMEOUT = 2;
+const HAS_SKIPPED = 4;
+
 /** The order of these lists is part of the binary format. */
 const MESSAGE_KINDS = [0, 1, 2, "expired"] as const;
 const ACTIONS = ["redrive", "discard"] as const;
@@ -45,21 +50,29 @@ export const SET_SHARE_CODEC: CommandCodec<SetShareCommand> = {
 
 export const PUT_GROUP_CODEC: CommandCodec<PutGroupCommand> = {
   code: [FIRST_BYTE, 2],
-  write(writer, { share, filter, workers, seek }) {
+  write(writer, { share, filter, workers, seek, timeoutMs, skipped }) {
     writer.text(share);
     writer.text(filter);
-    writer.byte(Number(workers !== null));
+    const flags = (timeoutMs === undefined ? 0 : HAS_TIMEOUT) | (skipped === undefined ? 0 : HAS_SKIPPED);
+    writer.byte(flags | (workers === null ? 0 : HAS_WORKERS));
     if (workers !== null) writeList(writer, workers, (worker) => writer.text(worker));
     writer.byte(Number(seek !== null));
     if (seek !== null) for (const value of [seek.after, seek.messages]) writer.varint(value);
+    for (const value of [timeoutMs, skipped]) if (value !== undefined) writer.varint(value);
   },
-  read: (reader) => ({
-    kind: "put-group",
-    share: reader.text(),
-    filter: reader.text(),
-    workers: reader.flag() ? reader.list(() => reader.text()) : null,
-    seek: reader.flag() ? { after: reader.varint(), messages: reader.varint() } : null,
-  }),
+  read(reader) {
+    const [share, filter, flags] = [reader.text(), reader.text(), reader.byte()];
+    if (flags >= 2 * HAS_SKIPPED) throw reader.malformed("unknown flag");
+    return {
+      kind: "put-group",
+      share,
+      filter,
+      workers: (flags & HAS_WORKERS) !== 0 ? reader.list(() => reader.text()) : null,
+      seek: reader.flag() ? { after: reader.varint(), messages: reader.varint() } : null,
+      ...((flags & HAS_TIMEOUT) !== 0 && { timeoutMs: reader.varint() }),
+      ...((flags & HAS_SKIPPED) !== 0 && { skipped: reader.varint() }),
+    };
+  },
 };
 
 export const DELETE_GROUP_CODEC: CommandCodec<DeleteGroupCommand> = {

@@ -31,6 +31,10 @@ export interface PutGroupCommand {
    * follow. With `null`, an existing group keeps its backlog, and a new one starts after the newest message.
    */
   readonly seek: { readonly after: number; readonly messages: number } | null;
+  /** The group's new timeout, or 0 for none. Added in cluster version 13, like the next field. */
+  readonly timeoutMs?: number;
+  /** How many of the messages that wait only on disk the seek skips, if any. */
+  readonly skipped?: number;
 }
 
 export interface OfGroup {

@@ -23,14 +23,18 @@ export function applyResponses(group: SharedGroup, member: SharedMember, entry: 
   let isNews = false;
   let hadSuspect = false;
   for (const position of entry.received) isNews = member.receive(position) || isNews;
+  let hasAcknowledged = isNews;
   for (const position of entry.done) {
     const item = member.itemAt(position);
     if (item === undefined) continue;
     hadSuspect ||= outcomes.suspects.isHeldBack(position);
     finish(group, member, item, item.qos > 0 && failed?.has(position) !== true);
+    hasAcknowledged ||= item.qos > 0;
     isNews = true;
   }
   if (!isNews) return;
+  // A worker that hangs may still read its socket, so sending it a QoS 0 message excuses no missing acknowledgement.
+  if (hasAcknowledged || [...member.items()].every(({ qos }) => qos === 0)) members.restartTimeout(member);
   if (hadSuspect) trialPassed(group, member);
   if (group.tally.trials > 0) members.wakeSiblings(member);
   members.touch(member);
@@ -116,13 +120,23 @@ export function hasOneInFlight(member: SharedMember): boolean {
   );
 }
 
-/** Counts a disconnect that the client may have caused against its unacknowledged messages. See suspects.ts. */
-export function blame(group: SharedGroup, member: SharedMember, isAlone: boolean): void {
+/**
+ * Counts a disconnect that the client may have caused against its unacknowledged messages, or against `only` those
+ * at the given positions. See suspects.ts.
+ */
+export function blame(
+  group: SharedGroup,
+  member: SharedMember,
+  isAlone: boolean,
+  only?: ReadonlySet<number>,
+): void {
   const { outcomes, members, tally } = group;
   const { suspects } = outcomes;
   let hasSuspect = false;
   for (const item of [...member.items()]) {
     if (item.received || item.qos === 0) continue;
+    hasSuspect ||= suspects.isHeldBack(item.position);
+    if (only?.has(item.position) === false) continue;
     const suspect = suspects.blame(member, item.position, item.topicId, tally.nowMs());
     if (isAlone) suspects.strike(suspect, members.all());
     hasSuspect ||= suspects.isHeldBack(item.position);

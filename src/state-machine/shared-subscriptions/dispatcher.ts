@@ -30,19 +30,23 @@ function isOffTrial(member: SharedMember): boolean {
   return !siblingsOf(member).some(({ isOnTrial }) => isOnTrial);
 }
 
-/** Gives a new message to a subscriber without queuing it. Returns false if none can take it now. */
+/**
+ * Gives a new message to a subscriber without queuing it. Returns false if none can take it now. `mayWait` tells
+ * whether the message would then be queued.
+ */
 export function giveNew(
   parts: GroupParts,
   item: UnassignedMessage,
   audience: Audience,
+  mayWait: boolean,
   effects: EffectList,
 ): boolean {
-  const member = item.qos === 0 ? receiverAtQos0(parts, item, audience) : receiverOf(parts, item, audience);
+  const member = mayWait ? receiverOf(parts, item, audience) : receiverAtQos0(parts, item, audience);
   if (member !== undefined) give(parts, member, item, item.position, false, effects);
   return member !== undefined;
 }
 
-/** A QoS 0 message cannot wait, so it also goes to a subscriber that is at its own limit. */
+/** A QoS 0 message that cannot wait also goes to a subscriber that is at its own limit. */
 function receiverAtQos0(
   { members, queue }: GroupParts,
   { keyHash = 0 }: UnassignedMessage,
@@ -145,6 +149,7 @@ export function give(
   // fields.
   const plain: HeldItem = { source, topicId, position, asOf, received: false, again, qos, messageQos };
   const held = item.keyHash === undefined ? plain : keyedHeld(plain, item.keyHash);
+  if (member.count === 0) members.restartTimeout(member);
   member.hold(held);
   queue.countHeld(member, held, 1);
   members.touch(member);

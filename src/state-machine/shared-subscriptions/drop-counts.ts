@@ -8,7 +8,8 @@ import type { ByteWriter } from "../../base/codec/byte-writer.ts";
 /** Why a message was dropped. The order is part of the stored format. */
 const CAUSES = ["backlogFull", "noWorker", "workerLeft", "undeliverable"] as const;
 
-export type DropCause = (typeof CAUSES)[number];
+/** "skipped" was added in cluster version 13, and is stored apart from the others (group-record.ts). */
+export type DropCause = (typeof CAUSES)[number] | "skipped";
 export type DropCounts = Readonly<Record<DropCause, number>>;
 
 export const NOTHING_DROPPED: DropCounts = Object.freeze({
@@ -16,6 +17,7 @@ export const NOTHING_DROPPED: DropCounts = Object.freeze({
   noWorker: 0,
   workerLeft: 0,
   undeliverable: 0,
+  skipped: 0,
 });
 
 export function writeDropCounts(writer: ByteWriter, counts: DropCounts): void {

@@ -25,10 +25,11 @@ export function* cursorsOf(group: SharedGroup): Iterable<BacklogCursor> {
   for (const member of members.all()) for (const item of member.items()) need(item, false);
   for (const item of dead?.dying.values() ?? []) if (!item.isRedriven) need(item, false);
   for (const bookmark of stored.bookmarks.all()) need(bookmark, true);
-  if (lowest !== Number.POSITIVE_INFINITY) yield { filter, position: lowest, reader, user };
+  const ofGroup = { reader, user, ...(stored.qos0From !== 0 && { hasQos0: true as const }) };
+  if (lowest !== Number.POSITIVE_INFINITY) yield { filter, position: lowest, ...ofGroup };
   for (const [topicId, position] of byTopic) {
     const topic = tally.topicNameOf(topicId);
-    if (topic !== undefined && position < lowest) yield { filter: topic, position, reader, user };
+    if (topic !== undefined && position < lowest) yield { filter: topic, position, ...ofGroup };
   }
   if (dead !== null) yield { filter: group.deadTopic, position: dead.lowest, reader, user: dead.owner };
 }

@@ -1,4 +1,5 @@
 /** Keeps the members of one shared subscription, and knows which of them can take a message. */
+import { WORKER_TIMEOUTS_SINCE } from "../cluster-version.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
 import type { SessionState } from "../sessions/session-state.ts";
 import { SharedMember, SharedRing } from "./shared-member.ts";
@@ -102,6 +103,13 @@ export class GroupMembers {
     this.touch(member);
     this.#tally.trials += change;
     if (change !== 0) this.wakeSiblings(member);
+  }
+
+  /** Starts a member's timeout again, because it has acknowledged a message, reconnected, or was idle until now. */
+  restartTimeout(member: SharedMember): void {
+    if (this.#tally.clusterVersion() < WORKER_TIMEOUTS_SINCE) return;
+    member.silentSinceMs = this.#tally.nowMs();
+    this.touch(member);
   }
 
   /** Has the other shared subscriptions of a member's session check whether they may now give it messages. */

@@ -4,10 +4,13 @@
  *
  *     stored   isKept count worker... endReason [endedAtMs] dueMs backlog suspects letters
  *
- * The last three are described in stored-backlog.ts, suspects.ts and group-letters.ts.
+ * The last three are described in stored-backlog.ts, suspects.ts and group-letters.ts. Format version 13 appends:
+ *
+ *     timeoutMs qos0From skipped
  */
 import type { ByteReader } from "../../base/codec/byte-reader.ts";
 import type { ByteWriter } from "../../base/codec/byte-writer.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
 import {
   openRecord,
@@ -15,6 +18,7 @@ import {
   RECORD_VERSION_DROPS,
   RECORD_VERSION_ORDER,
   RECORD_VERSION_STORED_GROUP,
+  RECORD_VERSION_TIMEOUT,
   recordKey,
 } from "../records/records.ts";
 import { readDropCounts, writeDropCounts } from "./drop-counts.ts";
@@ -46,8 +50,12 @@ function needsStored({ isKept, ended, dueMs, stored, outcomes }: SharedGroup): b
 
 function writeMain(out: RecordBatch, group: SharedGroup): void {
   const { writer } = out;
-  const hasStored = needsStored(group);
-  writer.byte(hasStored ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
+  const { timeoutMs, stored, outcomes } = group;
+  const { skipped } = outcomes.dropped;
+  const isVersion13 = timeoutMs !== limits.sharedTimeoutMs || stored.qos0From !== 0 || skipped > 0;
+  const hasStored = isVersion13 || needsStored(group);
+  if (isVersion13) writer.byte(RECORD_VERSION_TIMEOUT);
+  else writer.byte(hasStored ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
   writer.text(group.share);
   writer.text(group.filter);
   writer.varint(group.members.ring.last);
@@ -55,6 +63,7 @@ function writeMain(out: RecordBatch, group: SharedGroup): void {
   writeDropCounts(writer, group.outcomes.dropped);
   group.outcomes.history.write(writer);
   if (hasStored) writeStored(writer, group);
+  if (isVersion13) for (const value of [timeoutMs, stored.qos0From, skipped]) writer.varint(value);
   out.put(recordKey("g", group.number));
 }
 
@@ -79,16 +88,19 @@ export function decodeGroup(
   create: (share: string, filter: string) => SharedGroup,
 ): SharedGroup {
   const version = value[0] ?? 0;
-  const reader = openRecord(
-    value,
-    version >= RECORD_VERSION_DROPS ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION,
-  );
+  const reader = openRecord(value, version >= RECORD_VERSION_DROPS ? RECORD_VERSION_TIMEOUT : RECORD_VERSION);
   const group = create(reader.text(), reader.text());
   group.members.ring.last = reader.varint();
   group.queue.backlog.nextChunk = reader.varint();
   if (version >= RECORD_VERSION_ORDER) group.outcomes.dropped = readDropCounts(reader);
   if (version >= RECORD_VERSION_DROPS) group.outcomes.history.read(reader);
   if (version >= RECORD_VERSION_STORED_GROUP) readStored(reader, group);
+  if (version >= RECORD_VERSION_TIMEOUT) {
+    group.timeoutMs = reader.varint();
+    group.stored.qos0From = reader.varint();
+    const skipped = reader.varint();
+    if (skipped > 0) group.outcomes.dropped = { ...group.outcomes.dropped, skipped };
+  }
   reader.end();
   return group;
 }

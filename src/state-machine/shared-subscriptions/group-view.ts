@@ -12,7 +12,10 @@ import type { StoredBacklog } from "./stored-backlog.ts";
 import type { Suspects } from "./suspects.ts";
 
 export type SharedMemberView = Readonly<
-  Pick<SharedMember, "qos" | "isSubscribed" | "count" | "isBarred" | "restriction" | "itemAt">
+  Pick<
+    SharedMember,
+    "qos" | "isSubscribed" | "count" | "isBarred" | "restriction" | "itemAt" | "silentSinceMs"
+  >
 > & { readonly session: Session };
 
 export interface GroupLettersView {
@@ -35,6 +38,8 @@ export interface SharedGroupView
       | "isKept"
       | "isCollecting"
       | "workers"
+      | "timeoutMs"
+      | "queuedThrough"
       | "ended"
       | "waiting"
       | "unreadable"
@@ -42,6 +47,7 @@ export interface SharedGroupView
       | "wantsLetters"
     >
   > {
+  readonly busyBesideIdle: readonly SharedMemberView[];
   readonly members: {
     readonly subscribers: number;
     all(): Iterable<SharedMemberView>;
@@ -49,7 +55,18 @@ export interface SharedGroupView
   };
   readonly queue: { readonly wanted: number; readonly backlog: Pick<SharedBacklog, "size" | "has"> };
   readonly stored: Readonly<
-    Pick<StoredBacklog, "revision" | "replayThrough" | "isEstimate" | "unread" | "due" | "has">
+    Pick<
+      StoredBacklog,
+      | "revision"
+      | "replayThrough"
+      | "qos0From"
+      | "includesQos0At"
+      | "messages"
+      | "isEstimate"
+      | "unread"
+      | "due"
+      | "has"
+    >
   > & {
     readonly bookmarks: Pick<Bookmarks, "size" | "all" | "hungry">;
   };

@@ -3,7 +3,9 @@
  * one member, queued in memory, or only on disk. docs/internals/shared-subscriptions.md explains the design.
  */
 
+import { limits } from "../../base/limits/limits.ts";
 import { deadTopicOfGroup } from "../../base/topic-names/topic-name.ts";
+import { QOS0_BACKLOGS_SINCE, SKIP_COUNTS_SINCE } from "../cluster-version.ts";
 import type { EffectList } from "../effects.ts";
 import { COSTS, textCost } from "../footprint.ts";
 import type { StoredMessage } from "../message.ts";
@@ -44,9 +46,11 @@ export class SharedGroup implements GroupParts {
   isKept = false;
   /** The users and user groups that may get messages, besides administrators. If it is empty, any reader may. */
   workers = ANYONE;
+  /** How long a worker may hold messages without acknowledging any while another is idle, or 0 for no limit. */
+  timeoutMs: number = limits.sharedTimeoutMs;
   /** When and why the group ended. It is `null` while the group collects messages, and below cluster version 12. */
   ended: { readonly reason: EndReason; readonly atMs: number } | null = null;
-  /** When the queue must be handed out even if nothing happens, in log time, or 0. */
+  /** When the queue and the workers must be looked at even if nothing happens, in log time, or 0. */
   dueMs = 0;
   /** The value of `extraBytes` that is included in the total of all groups. */
   countedBytes = 0;
@@ -65,6 +69,26 @@ export class SharedGroup implements GroupParts {
   /** Whether new messages are routed to the group, and its backlog is kept. */
   get isCollecting(): boolean {
     return this.members.subscribers > 0 || this.isKept;
+  }
+
+  /**
+   * Whether QoS 0 messages wait like others. Once they have, that lasts until the group ends, because the backlog on
+   * disk records only where they begin.
+   */
+  get collectsQos0(): boolean {
+    return this.stored.qos0From !== 0 || (this.isKept && this.tally.clusterVersion() >= QOS0_BACKLOGS_SINCE);
+  }
+
+  /** The connected members that hold a message which an idle worker may read. The timeout applies only to these. */
+  get busyBesideIdle(): SharedMember[] {
+    const idle = [...this.members.working].filter(({ count }) => count === 0);
+    if (idle.length === 0) return [];
+    return [...this.members.all()].filter((member) => {
+      if (member.session.owner === null || member.silentSinceMs === 0) return false;
+      for (const item of member.items())
+        if (idle.some((other) => !this.queue.audienceOf(item).excluded.has(other))) return true;
+      return false;
+    });
   }
 
   get deadTopic(): string {
@@ -137,8 +161,10 @@ export class SharedGroup implements GroupParts {
         ? { position, topicId, qos, holder: 0 }
         : { position, topicId, qos, holder: 0, keyHash };
     const audience = audiences.of(topic.name);
-    if ((isPlain || qos === 0) && giveNew(this, item, audience, effects)) return false;
-    if (qos !== 0 && this.#queues) {
+    const mayWait = qos !== 0 || this.collectsQos0;
+    if (qos === 0 && mayWait) this.stored.qos0From ||= position;
+    if ((isPlain || !mayWait) && giveNew(this, item, audience, mayWait, effects)) return false;
+    if (mayWait && this.#queues) {
       if (tally.isStored()) this.stored.take(item, audience);
       else queueOrDrop(this, item);
       return tally.isStored();
@@ -158,6 +184,15 @@ export class SharedGroup implements GroupParts {
       this.dueMs = 0;
       if (order !== null || this.queue.backlog.size > 0) drainQueue(this, head, effects);
     }
+    if (this.timeoutMs === 0) return;
+    for (const { silentSinceMs } of this.busyBesideIdle)
+      this.dueMs = Math.min(this.dueMs || Number.POSITIVE_INFINITY, silentSinceMs + this.timeoutMs);
+  }
+
+  /** Returns the workers whose timeout has passed. */
+  hungWorkers(): SharedMember[] {
+    if (this.timeoutMs === 0) return [];
+    return this.busyBesideIdle.filter((it) => it.silentSinceMs + this.timeoutMs <= this.tally.nowMs());
   }
 
   /** Ends a group that has no subscribers. Its backlog is dropped, except for dead letters that were redriven. */
@@ -170,21 +205,40 @@ export class SharedGroup implements GroupParts {
       outcomes.finished(item.position, false);
     }
     this.stored.clear();
+    this.stored.qos0From = 0;
     tally.ended += dropped;
     outcomes.count("workerLeft", dropped);
     if (tally.isStored()) this.ended = { reason, atMs: tally.nowMs() };
   }
 
-  /** Continues after the position `after`, with about `messages` to come. Redriven and reserved messages stay queued. */
-  seek(after: number, messages: number, head: number): void {
-    const { outcomes } = this;
-    const stays = (position: number): boolean =>
-      outcomes.isRedriven(position) || outcomes.suspects.sessionOf(position) !== 0;
-    for (const { position } of this.queue.removeAll((item) => !stays(item.position)))
+  /** Returns how many of the messages that are queued in memory a seek to the position `after` skips. */
+  queuedThrough(after: number): number {
+    return [...this.queue.backlog.items()].filter((it) => it.position <= after && !this.#outlastsSeek(it))
+      .length;
+  }
+
+  /**
+   * Continues after the position `after`, with about `messages` to come. The submitting node has counted that this
+   * skips `skippedOnDisk` of the messages that are only on disk.
+   */
+  seek(after: number, messages: number, skippedOnDisk: number, head: number): void {
+    const { outcomes, stored, tally } = this;
+    if (tally.clusterVersion() >= SKIP_COUNTS_SINCE) {
+      const onDisk = after === head ? stored.messages : Math.min(stored.messages, skippedOnDisk);
+      const skipped = this.queuedThrough(after) + onDisk;
+      tally.skipped += skipped;
+      outcomes.count("skipped", skipped);
+    }
+    for (const { position } of this.queue.removeAll((item) => !this.#outlastsSeek(item)))
       outcomes.finished(position, false);
-    this.stored.seek(after, messages, head);
+    stored.seek(after, messages, head);
     outcomes.history.beginAfter(after);
     outcomes.history.noteReturned(head);
+  }
+
+  /** Returns whether a queued message is redriven, or reserved for one worker. */
+  #outlastsSeek({ position }: UnassignedMessage): boolean {
+    return this.outcomes.isRedriven(position) || this.outcomes.suspects.sessionOf(position) !== 0;
   }
 
   get #hasMemberOnTrial(): boolean {
@@ -202,7 +256,7 @@ export class SharedGroup implements GroupParts {
     return members.acknowledging > 0 || queue.backlog.size === 0 || !this.tally.isStored();
   }
 
-  /** Whether a QoS 1 or 2 message waits if no member can take it. It does not for offline QoS 0 subscribers. */
+  /** Whether a message that may wait does so if no member can take it. It does not for offline QoS 0 subscribers. */
   get #queues(): boolean {
     if (this.members.acknowledging > 0 || this.isKept || !this.stored.isEmpty) return true;
     return (

@@ -7,6 +7,7 @@
 import { NO_PERMISSIONS } from "../../base/access/permissions.ts";
 import type { AccessRules } from "../../base/access/rules.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { WORKER_TIMEOUTS_SINCE } from "../cluster-version.ts";
 import { DueTimes } from "../due-times.ts";
 import type { EffectList } from "../effects.ts";
 import { COSTS } from "../footprint.ts";
@@ -115,6 +116,7 @@ export class SharedGroups {
       isRecording: () => state.clusterVersion >= DROPS_SINCE,
       isCounting: () => state.clusterVersion >= DROP_COUNTS_SINCE,
       isStored: () => state.clusterVersion >= STORED_GROUPS_SINCE,
+      clusterVersion: () => state.clusterVersion,
       nowMs: () => state.timeMs,
       shedLargest: () => {
         for (const group of shedLargest(this.byNumber.values(), ceilings.waitingMax))
@@ -142,6 +144,7 @@ export class SharedGroups {
       lost: 0,
       ended: 0,
       unheard: 0,
+      skipped: 0,
     };
     this.#state = state;
   }
@@ -167,9 +170,9 @@ export class SharedGroups {
     return COSTS.share * this.byNumber.size + ofMessages + ofOrder + this.#extraBytes;
   }
 
-  get counts(): Pick<SharedTally, "held" | "waiting" | "lost" | "ended" | "unheard"> {
-    const { held, waiting, lost, ended, unheard } = this.#tally;
-    return { held, waiting, lost, ended, unheard };
+  get counts(): Pick<SharedTally, "held" | "waiting" | "lost" | "ended" | "unheard" | "skipped"> {
+    const { held, waiting, lost, ended, unheard, skipped } = this.#tally;
+    return { held, waiting, lost, ended, unheard, skipped };
   }
 
   /** The number of messages that each shared subscription queues in memory, ahead of its backlog on disk. */
@@ -190,6 +193,11 @@ export class SharedGroups {
       : this.#table.matching(topic))
       bytes += COSTS.sharedHeld + (queue.levels === null ? 0 : ORDER_BYTES_MAX);
     return bytes;
+  }
+
+  /** Returns whether a QoS 0 message of this topic may be queued. */
+  collectsQos0(topic: string): boolean {
+    return this.size > 0 && this.#table.matchingName(topic).some((group) => group.collectsQos0);
   }
 
   /** Returns the most memory that ordering the present messages of a share name takes. */
@@ -244,6 +252,7 @@ export class SharedGroups {
   remove(group: SharedGroup): void {
     if (group.isKept) {
       group.isKept = false;
+      group.timeoutMs = limits.sharedTimeoutMs;
       this.setWorkers(group, []);
       if (!group.isCollecting) this.#end(group, "removed");
     } else if (group.members.size === 0) this.#table.delete(group);
@@ -321,18 +330,19 @@ export class SharedGroups {
       requeueUnreadable(group, member);
       if (this.#hasWindows) members.setWindow(member, FIRST_WINDOW);
       if (member.markAgain()) members.touch(member);
+      members.restartTimeout(member);
       members.updateTurn(member);
       this.touch(group);
     }
   }
 
   /** Call this before a connection ends for a reason that may lie with the client, such as a crash. */
-  blame(session: SessionState): void {
+  blame(session: SessionState, only?: ReadonlySet<number>): void {
     if (!this.#tally.isStored() || session.memberships.length === 0) return;
     this.#noteFull();
     const all = this.#membersOf(session).map((it) => ({ ...it, isAlone: hasOneInFlight(it.member) }));
     for (const { group, member, isAlone } of all) {
-      blame(group, member, isAlone);
+      blame(group, member, isAlone, only);
       this.touch(group);
     }
   }
@@ -365,9 +375,12 @@ export class SharedGroups {
   /** Passes a newly published message to every matching shared subscription. */
   assign(message: StoredMessage, effects: EffectList): void {
     if (this.byNumber.size === 0) return;
+    const hasTimeouts = this.#state.clusterVersion >= WORKER_TIMEOUTS_SINCE;
     for (const group of this.#table.matching(message.topic)) {
+      const { held } = this.#tally;
       this.#changed.add(group);
-      if (group.offer(message, effects)) this.#toDrain.add(group);
+      // A message that goes straight to a worker may start its timeout, and the end of the batch sets that timer.
+      if (group.offer(message, effects) || (hasTimeouts && this.#tally.held > held)) this.#toDrain.add(group);
     }
   }
 
@@ -391,10 +404,24 @@ export class SharedGroups {
     return this.#due.nextMs();
   }
 
-  /** Has the shared subscriptions whose timer has fired hand out their messages at the end of the batch. */
-  runDue(nowMs: number): void {
+  /**
+   * Has the shared subscriptions whose timer has fired hand out their messages at the end of the batch. Returns the
+   * sessions of the workers that hang, which the caller must disconnect.
+   */
+  runDue(nowMs: number): SessionState[] {
+    const hung = new Set<SessionState>();
     for (let group = this.#due.take(nowMs); group !== undefined; group = this.#due.take(nowMs)) {
       group.dueMs = 0;
+      for (const { session } of group.hungWorkers()) hung.add(session);
+      this.touch(group);
+    }
+    return [...hung].sort((a, b) => a.number - b.number);
+  }
+
+  /** Starts the timeouts of the workers that hold messages when the cluster version with timeouts is adopted. */
+  beginTimeouts(): void {
+    for (const group of this.byNumber.values()) {
+      for (const member of group.members.all()) group.members.restartTimeout(member);
       this.touch(group);
     }
   }

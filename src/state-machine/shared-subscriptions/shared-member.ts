@@ -25,6 +25,11 @@ export class SharedMember implements SharedMembership {
   /** Whether the member is kept free for messages that may crash it. See retries.ts. */
   trial: Trial = NO_TRIAL;
   /**
+   * Since when the member has held messages without acknowledging any, in log time. It has no meaning while the
+   * member holds none, and is 0 below cluster version 13.
+   */
+  silentSinceMs = 0;
+  /**
    * Whether this subscriber is already on the list of those to write the next time the state is saved to
    * disk.
    */
@@ -158,7 +163,8 @@ export class SharedMember implements SharedMembership {
   }
 
   write(out: RecordBatch): void {
-    encodeMember(out.writer, { window: this.window, trial: this.trial, items: [...this.items()] });
+    const { window, trial, silentSinceMs } = this;
+    encodeMember(out.writer, { window, trial, silentSinceMs, items: [...this.items()] });
     out.put(memberKey(this.source, this.session.number));
   }
 }

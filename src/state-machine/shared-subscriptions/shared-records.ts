@@ -4,7 +4,7 @@
  * is optional, and `count x...` is a list preceded by its length.
  *
  *     g/<share>               share filter lastGiven nextChunk [[dropped] history [stored]]
- *     g/<share>/m/<session>   [window] [trial] count (flags asOf behind topicId [keyHash])...
+ *     g/<share>/m/<session>   [window] [trial] [silentSinceMs] count (flags asOf behind topicId [keyHash])...
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder] [keyHash])...
  *
  * - The first record is the subscription itself. `lastGiven` is the session that got the last message.
@@ -19,6 +19,7 @@
  * - Format version 12 is used only where its fields are needed. The first record then has `stored`
  *   (group-record.ts). An `m` record has `window` as in version 11, and `trial`, which is `state sinceMs size`. In
  *   `m` and `q` records, flags mark QoS 0 and the presence of `keyHash`.
+ * - Format version 13 extends version 12, also only where needed. An `m` record then has `silentSinceMs`.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.ts";
 import type { ByteWriter } from "../../base/codec/byte-writer.ts";
@@ -28,6 +29,7 @@ import {
   RECORD_VERSION,
   RECORD_VERSION_ORDER,
   RECORD_VERSION_STORED_GROUP,
+  RECORD_VERSION_TIMEOUT,
   RECORD_VERSION_WINDOW,
   recordKey,
   recordNumberOf,
@@ -154,6 +156,7 @@ export const NO_TRIAL: Trial = Object.freeze({ state: "off", sinceMs: 0, size: 1
 export interface MemberRecord {
   readonly window: number;
   readonly trial: Trial;
+  readonly silentSinceMs: number;
   readonly items: readonly HeldItem[];
 }
 
@@ -165,10 +168,15 @@ function qosOfFlags(flags: number, zero: number, two: number): 0 | 1 | 2 {
   return (flags & zero) !== 0 ? 0 : (flags & two) !== 0 ? 2 : 1;
 }
 
-export function encodeMember(writer: ByteWriter, { window, trial, items }: MemberRecord): void {
-  const isVersion12 = trial !== NO_TRIAL || items.some(({ qos }) => qos === 0);
+export function encodeMember(
+  writer: ByteWriter,
+  { window, trial, silentSinceMs, items }: MemberRecord,
+): void {
+  const hasSilence = silentSinceMs !== 0 && items.length > 0;
+  const isVersion12 = hasSilence || trial !== NO_TRIAL || items.some(({ qos }) => qos === 0);
   if (isVersion12 || items[0]?.keyHash !== undefined) {
-    writer.byte(isVersion12 ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
+    if (hasSilence) writer.byte(RECORD_VERSION_TIMEOUT);
+    else writer.byte(isVersion12 ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
     writer.varint(window === NO_WINDOW ? 0 : window + 1);
   } else {
     writer.byte(window === NO_WINDOW ? RECORD_VERSION : RECORD_VERSION_WINDOW);
@@ -179,6 +187,7 @@ export function encodeMember(writer: ByteWriter, { window, trial, items }: Membe
     writer.varint(trial.sinceMs);
     writer.varint(trial.size);
   }
+  if (hasSilence) writer.varint(silentSinceMs);
   writer.varint(items.length);
   for (const item of items) {
     let flags = flagOfQos(item.qos, QOS_0, QOS_2) | flagOfQos(item.messageQos, MESSAGE_QOS_0, MESSAGE_QOS_2);
@@ -196,11 +205,13 @@ export function encodeMember(writer: ByteWriter, { window, trial, items }: Membe
 export function decodeMember(value: Uint8Array, source: number): MemberRecord {
   const hasWindow = value[0] === RECORD_VERSION_WINDOW;
   const isOrdered = value[0] === RECORD_VERSION_ORDER;
-  const isVersion12 = value[0] === RECORD_VERSION_STORED_GROUP;
+  const hasSilence = value[0] === RECORD_VERSION_TIMEOUT;
+  const isVersion12 = hasSilence || value[0] === RECORD_VERSION_STORED_GROUP;
   const reader = openRecord(value, hasWindow || isOrdered || isVersion12 ? value[0] : RECORD_VERSION);
   let window = hasWindow ? reader.varint() : NO_WINDOW;
   if (isOrdered || isVersion12) window = (reader.varint() || NO_WINDOW) - 1;
   const trial = isVersion12 ? readTrial(reader) : NO_TRIAL;
+  const silentSinceMs = hasSilence ? reader.varint() : 0;
   const known = isVersion12 ? HELD_BITS | VERSION_12_BITS : HELD_BITS;
   const items = decodeItems(reader, hasWindow || isVersion12 ? 0 : 1, known, (flags): HeldItem => {
     const asOf = reader.varint();
@@ -218,7 +229,7 @@ export function decodeMember(value: Uint8Array, source: number): MemberRecord {
     };
     return isOrdered || (flags & KEYED) !== 0 ? keyedHeld(item, reader.varint()) : item;
   });
-  return { window, trial, items };
+  return { window, trial, silentSinceMs, items };
 }
 
 function readTrial(reader: ByteReader): Trial {

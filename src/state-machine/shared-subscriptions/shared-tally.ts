@@ -36,6 +36,7 @@ export interface SharedTally {
   readonly nowMs: () => number;
   /** Returns whether shared subscriptions have a backlog on disk and dead letters, as from cluster version 12. */
   readonly isStored: () => boolean;
+  readonly clusterVersion: () => number;
   /** Returns how many messages each shared subscription queues in memory, ahead of its backlog on disk. */
   readonly window: () => number;
   readonly topicNameOf: (topicId: number) => string | undefined;
@@ -53,7 +54,7 @@ export interface SharedTally {
   ordered: number;
   lanes: number;
   /**
-   * The number of QoS 1 and 2 messages dropped because a backlog was full. This counter and the next two are
+   * The number of QoS 1 and 2 messages dropped because a backlog was full. This counter and the next three are
    * local to the process.
    */
   lost: number;
@@ -68,4 +69,6 @@ export interface SharedTally {
    * available. That happens if the message has QoS 0, or if every subscriber subscribed with QoS 0.
    */
   unheard: number;
+  /** The number of waiting messages that a seek has skipped. */
+  skipped: number;
 }

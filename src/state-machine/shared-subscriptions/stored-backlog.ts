@@ -21,6 +21,8 @@ export class StoredBacklog {
   revision = 0;
   /** The newest position at the last seek. Up to here, messages with QoS 0 are delivered too. */
   replayThrough = 0;
+  /** The position from which new messages with QoS 0 wait too, or 0 if none has. It is stored in group-record.ts. */
+  qos0From = 0;
   /** Whether the number of messages comes from a seek, which only estimates it. */
   isEstimate = false;
   readonly #parts: GroupParts;
@@ -73,6 +75,11 @@ export class StoredBacklog {
   get wantsMessages(): boolean {
     const [hungry] = this.bookmarks.hungry();
     return hungry !== undefined || this.due !== null;
+  }
+
+  /** Returns whether a message with QoS 0 at this position is part of the backlog. */
+  includesQos0At(position: number): boolean {
+    return position <= this.replayThrough || (this.qos0From !== 0 && position >= this.qos0From);
   }
 
   /** Returns whether a message of the subscription is still to be read from disk. */

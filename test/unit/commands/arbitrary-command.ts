@@ -129,6 +129,15 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
     sentThrough: safeNumber,
     reason: text,
   }),
+  fc.record({
+    kind: fc.constant("close-session"),
+    ...connection,
+    withWill: fc.boolean(),
+    expirySeconds: fc.option(seconds),
+    sentThrough: safeNumber,
+    blamed: fc.array(safeNumber, { maxLength: 3 }),
+    reason: text,
+  }),
   fc.record({ kind: fc.constant("displace-session"), clientId: text, forget: fc.boolean() }),
   fc.record(
     {
@@ -358,13 +367,18 @@ const retentionCommand: fc.Arbitrary<Command> = fc.oneof(
     order: fc.constantFrom("none", "topic"),
     levels: safeNumber,
   }),
-  fc.record({
-    kind: fc.constant("put-group"),
-    share: text,
-    filter: text,
-    workers: fc.option(fc.array(text, { maxLength: 3 })),
-    seek: fc.option(fc.record({ after: safeNumber, messages: safeNumber })),
-  }),
+  fc.record(
+    {
+      kind: fc.constant("put-group"),
+      timeoutMs: safeNumber,
+      skipped: safeNumber,
+      share: text,
+      filter: text,
+      workers: fc.option(fc.array(text, { maxLength: 3 })),
+      seek: fc.option(fc.record({ after: safeNumber, messages: safeNumber })),
+    },
+    { requiredKeys: ["kind", "share", "filter", "workers", "seek"] },
+  ),
   fc.record({ kind: fc.constant("delete-group"), group: safeNumber }),
   fc.record({
     kind: fc.constant("fill-group"),

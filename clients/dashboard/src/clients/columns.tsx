@@ -16,6 +16,7 @@ const FILTERS_CHARACTERS_MAX = 80;
 
 /** Display text for the client event causes whose code would be unclear on its own. */
 const CAUSES: Readonly<Record<string, string>> = {
+  ack_timeout: "acknowledged nothing",
   disconnected: "clean disconnect",
   ended: "complete",
   identifier_rejected: "bad client id",

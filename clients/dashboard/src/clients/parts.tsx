@@ -89,6 +89,7 @@ export function Disconnect({ client, onDone }: ActionProps): VNode {
     <ConfirmButton
       label="Disconnect"
       question={`Disconnect ${client.id}? It may come back.`}
+      {...(client.edge === "mqtt" && { removing: { connection: client.id } })}
       onConfirm={async () =>
         (await runAction(() => disconnect(client), `disconnected ${client.id}`)) && onDone()
       }

@@ -101,6 +101,7 @@ function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
     retried,
     dead,
     lost,
+    skipped,
     link,
     received = 0,
     refused = 0,
@@ -120,6 +121,7 @@ function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
         {consumer.state !== "down" && <Fact name="Retried" value={formatNumber(retried)} />}
         <Fact name="Dead letters" value={formatNumber(dead)} />
         {lost > 0 && <Fact name="Lost to retention" value={formatNumber(lost)} />}
+        {skipped > 0 && <Fact name="Skipped" value={formatNumber(skipped)} />}
       </dl>
       {lastError !== null && (
         <p class="consumer-error">

@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatCount, formatNumber } from "../../../../common/format.ts";
+import { formatNumber, formatSpan } from "../../../../common/format.ts";
 import { dropCauseTexts, endCauseText } from "../../../../src/base/texts/shared-subscriptions.ts";
 import type { ShareWorker } from "../../../js/src/wire.ts";
 import { Fact } from "../cluster.tsx";
@@ -66,12 +66,12 @@ export function GroupPage({ name, identity }: { readonly name: string; readonly 
   );
 }
 
-function removalQuestion({ name, ended, backlog, connected, offline }: Group): string {
+function removalQuestion({ name, ended, connected, offline }: Group): string {
   if (ended !== null)
     return `Remove ${name}? Its counts are forgotten, and its dead letters cannot be redriven.`;
   return connected + offline > 0
     ? `Remove ${name}? It goes on while it has workers, and any reader may be one. It ends with the last.`
-    : `Remove ${name}? Its ${formatCount(backlog, "waiting message")} will not be delivered.`;
+    : `Remove ${name}? It stops collecting messages.`;
 }
 
 function Actions({ group, onChanged }: { readonly group: Group; readonly onChanged: () => void }): VNode {
@@ -182,18 +182,19 @@ function Workers({ group: { workers, connected, offline } }: { readonly group: G
 }
 
 function Settings({ group }: { readonly group: Group }): VNode {
-  const { filter, namedWorkers, permanent, deadTopic } = group;
+  const { filter, namedWorkers, timeoutSeconds, permanent, deadTopic } = group;
   const rows = {
     Kind: "MQTT shared subscription",
     Topics: [filter],
     Order: orderText(group),
     Workers: namedWorkers.length > 0 ? namedWorkers : "any client that may read the topics",
+    "Worker timeout": timeoutSeconds ? formatSpan(1_000 * timeoutSeconds) : "none",
     Lasts: permanent ? "until it is removed" : "until its last worker's session ends",
     "Dead letters": [deadTopic],
   };
   return (
     <SettingsList rows={rows}>
-      An administrator can change the order and the workers with <code>jangada share set</code>.
+      An administrator can change the order, the workers and the timeout with <code>jangada share set</code>.
     </SettingsList>
   );
 }

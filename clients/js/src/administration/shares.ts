@@ -24,9 +24,14 @@ export interface GroupSettings {
   readonly from?: string | undefined;
   /** The users and @groups that may be workers. By default, any client that may read the filter may. */
   readonly workers?: readonly string[] | null | undefined;
+  /**
+   * How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle.
+   * A new group has 1,800 seconds, and `null` sets no limit.
+   */
+  readonly timeoutSeconds?: number | null | undefined;
 }
 
-export interface GroupChange extends Pick<GroupSettings, "workers"> {
+export interface GroupChange extends Omit<GroupSettings, "from"> {
   /** Where the group continues. It takes the same values as `from`. */
   readonly seek?: string | undefined;
 }
@@ -63,14 +68,14 @@ export class Shares extends FailedJobs {
 
   /**
    * Creates the group `$share/NAME/FILTER`, which then collects messages until it is deleted, even without
-   * workers. An existing group keeps its backlog, and its `workers` unless they are given.
+   * workers. An existing group keeps its backlog, and the settings that are not given.
    */
   async add(group: string, settings: GroupSettings = {}, options: Cancellable = {}): Promise<Group> {
     const request = { ...groupRoute(group, ""), ...json(settings), signal: signalOf("shares.add", options) };
     return shaped<Group>(await this.#send({ method: "PUT", ...request }), GROUP);
   }
 
-  /** Moves a group or changes its named workers, after which it lasts until it is deleted. Throws `share_not_found`. */
+  /** Moves a group or changes its settings, after which it lasts until it is deleted. Throws `share_not_found`. */
   async change(group: string, changes: GroupChange, options: Cancellable = {}): Promise<Group> {
     const request = {
       ...groupRoute(group, ""),

@@ -36,11 +36,17 @@ export async function commitAccessChanges(
   if (changes.length === 0) return { closed: false };
   audit.note(request, changes.map(describeAccessChange));
   await systemScheduler.nextTurn();
+  const removed = changes.flatMap((change) => (change.op === "remove-user" ? change.name : []));
+  const ending = broker.state.sessions
+    .ofUsers(new Set(removed))
+    .filter(({ identity }) => identity.by === "password");
+  const skipped = ending.length === 0 ? 0 : await context.monitoring.overview.skipped.ofSessions(ending);
   const wasClosed = broker.state.access.isClosed;
   await submitAsAdmin(context, request, {
     kind: "change-access",
     changes: [...signingKeyChanges(context), ...changes],
   });
+  if (skipped > 0) context.metrics.dropped("skipped", skipped);
   return { closed: !wasClosed && broker.state.access.isClosed };
 }
 

@@ -123,6 +123,7 @@ export const consumerSchema = z
     lost: count.describe(
       "The number of messages that retention removed while they were waiting for delivery.",
     ),
+    skipped: count.describe("The number of waiting messages that a seek or a change of the filters skipped."),
     dead: count.describe("The number of dead letters that have not been redriven or discarded."),
     lastError: z
       .object({ message: z.string(), at: timestamp })
@@ -206,6 +207,7 @@ export function consumerJson(
     done: counts.done,
     retried: counts.retried,
     lost: counts.lost,
+    skipped: counts.skipped,
     dead: counts.dead,
     lastError: lastError && {
       message: maySeeError ? lastError.message : HIDDEN,

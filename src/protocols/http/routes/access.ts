@@ -21,7 +21,7 @@ import { entryLimit } from "../request/json-body.ts";
 import { flag } from "../request/query.ts";
 import { grantRoutes } from "./grants.ts";
 import { issuerRoutes } from "./issuers.ts";
-import { removalsSchema } from "./removals.ts";
+import { previewRelease, removalsSchema } from "./removals.ts";
 import { countSchema, type Route, route, WRITE_ERRORS } from "./route.ts";
 import { limitRoutes } from "./user-limits.ts";
 
@@ -109,7 +109,11 @@ const documentRoutes: readonly Route[] = [
       const response = { changes: changes.map(describeAccessChange), closed, ...warnings };
       if (!dryRun) return response;
       const users = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
-      const removes = await removedWithUsers(context.broker, context.ofMember().retention, users);
+      const removes = await removedWithUsers(
+        context.broker,
+        (release) => previewRelease(context, release),
+        users,
+      );
       return removesAny(removes) ? { ...response, removes } : response;
     },
   }),

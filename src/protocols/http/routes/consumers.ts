@@ -9,6 +9,7 @@ import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { REFUSED_QUEUE } from "../../../base/topic-names/topic-name.ts";
 import { forecastRedrive } from "../../../services/queues/failed-jobs.ts";
+import { SKIP_COUNTS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { PutConsumerCommand } from "../../../state-machine/command.ts";
 import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.ts";
 import { rotateSecret } from "../../webhook/destination.ts";
@@ -103,6 +104,14 @@ async function change<Made extends Change>(
     const made = await make(before);
     const { settings, seek = null, isPaused = null, redrives = false } = made;
     await assertMaySet(context, request, before?.settings.destination ?? "", settings.destination);
+    const skipped =
+      context.broker.state.clusterVersion >= SKIP_COUNTS_SINCE && before !== undefined
+        ? await context.monitoring.overview.skipped.ofConsumer({
+            name,
+            filters: settings.filters,
+            seek: seek ?? 0,
+          })
+        : 0;
     try {
       await submitAsAdmin(context, request, {
         kind: "put-consumer",
@@ -112,6 +121,7 @@ async function change<Made extends Change>(
         seek,
         isPaused,
         redrives,
+        ...(skipped > 0 && { skipped }),
       });
       return made;
     } catch (error) {
@@ -275,7 +285,9 @@ export const consumerRoutes: readonly Route[] = [
     errors: ["consumer_not_found", ...WRITE_ERRORS],
     async handle({ params: { name }, request }, context) {
       const { number } = existing(context.consumers.byName(name), name);
+      const skipped = await context.monitoring.overview.skipped.ofConsumer({ name, filters: null });
       await submitAsAdmin(context, request, { kind: "delete-consumer", consumer: number });
+      if (skipped > 0) context.metrics.dropped("skipped", skipped);
     },
   }),
 

@@ -8,6 +8,7 @@ import { invalid } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { describeGroup, settingsOf } from "../../../services/overview/clients/shares.ts";
 import { nameOfGroup } from "../../../services/shared-subscriptions/group-status.ts";
+import { SKIP_COUNTS_SINCE } from "../../../state-machine/cluster-version.ts";
 import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
 import { maySeeGroup } from "../access/readable-topics.ts";
@@ -23,7 +24,7 @@ import {
 } from "../shared-subscriptions/group-access.ts";
 import { groupDetailsSchema } from "../shared-subscriptions/group-json.ts";
 import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.ts";
-import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.ts";
+import { type Call, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
 
 type Details = Json<typeof groupDetailsSchema>;
 
@@ -42,13 +43,22 @@ const workersSchema = z
     "The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may.",
   );
 
+const timeoutSchema = positive
+  .max(limits.sharedTimeoutSecondsMax)
+  .nullish()
+  .describe(
+    `How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit. A new group has ${limits.sharedTimeoutMs / 1_000}.`,
+  );
+
 function detailsOf({ broker: { state } }: HttpContext, group: SharedGroupView): Details {
   return { name: nameOfGroup(group), ...settingsOf(state, group.share), ...describeGroup(state, group) };
 }
 
 interface Change {
   /** The named workers, or `undefined` to keep them. */
-  readonly workers: readonly string[] | null | undefined;
+  readonly workers?: readonly string[] | null | undefined;
+  /** The timeout, `null` for none, or `undefined` to keep it. */
+  readonly timeoutSeconds?: number | null | undefined;
   /** The request's field that says where the group continues, and its value. */
   readonly start: readonly [field: string, given: string | undefined];
 }
@@ -58,18 +68,24 @@ async function put(
   context: HttpContext,
   { request, reply }: Pick<Call, "request" | "reply">,
   name: GroupName,
-  { workers, start: [field, given] }: Change,
+  { workers, timeoutSeconds, start: [field, given] }: Change,
 ): Promise<Details> {
   const { filter } = name;
-  const seekTo = async (place: string): Promise<{ after: number; messages: number }> => {
-    const after = await startPositionOf(context, reply.raw, [filter], field, place);
-    return { after, messages: await context.monitoring.overview.messagesAfter(filter, after) };
-  };
+  const { overview } = context.monitoring;
+  const after =
+    given === undefined ? null : await startPositionOf(context, reply.raw, [filter], field, given);
+  const seek = after === null ? null : { after, messages: await overview.messagesAfter(filter, after) };
+  const group = findGroup(context, name);
+  const counts =
+    after !== null && group !== undefined && context.broker.state.clusterVersion >= SKIP_COUNTS_SINCE;
+  const skipped = counts ? await overview.skipped.onDiskOf(group, after) : 0;
   await submitAsAdmin(context, request, {
     kind: "put-group",
     ...name,
     workers: workers === undefined ? null : [...new Set(workers)],
-    seek: given === undefined ? null : await seekTo(given),
+    seek,
+    ...(timeoutSeconds !== undefined && { timeoutMs: 1_000 * (timeoutSeconds ?? 0) }),
+    ...(skipped > 0 && { skipped }),
   });
   return detailsOf(context, existingGroup(context, name));
 }
@@ -116,7 +132,7 @@ export const groupRoutes: readonly Route[] = [
     atOnce: 2,
     tag: "sessions",
     summary:
-      "Creates a group that lasts without workers, or makes an existing one last; that keeps its backlog, and its named workers unless they are given",
+      "Creates a group that lasts without workers, or makes an existing one last; that keeps its backlog, and its named workers and timeout unless they are given",
     requires: "admin",
     query: groupQuery,
     body: z
@@ -125,6 +141,7 @@ export const groupRoutes: readonly Route[] = [
           .optional()
           .describe(`Where a group starts that is new or has ended: ${START_FORMS}. Defaults to \`latest\`.`),
         workers: workersSchema,
+        timeoutSeconds: timeoutSchema,
       })
       .meta({ id: "NewShareGroup" }),
     response: { status: 201, description: "The group was created, or had ended.", body: groupDetailsSchema },
@@ -140,7 +157,7 @@ export const groupRoutes: readonly Route[] = [
       if (problem !== null) throw invalid(problem.replace("a consumer", "a group"));
       if (!isNew) reply.code(200);
       const start = ["from", isNew ? body.from : undefined] as const;
-      return put(context, call, name, { workers: body.workers, start });
+      return put(context, call, name, { ...body, start });
     },
   }),
 
@@ -151,7 +168,7 @@ export const groupRoutes: readonly Route[] = [
     atOnce: 2,
     tag: "sessions",
     summary:
-      "Moves a group to replay or skip messages, or changes its named workers; it then lasts without workers",
+      "Moves a group to replay or skip messages, or changes its named workers or its timeout; it then lasts without workers",
     requires: "admin",
     query: groupQuery,
     body: z
@@ -160,6 +177,7 @@ export const groupRoutes: readonly Route[] = [
           .optional()
           .describe(`Where the group continues: ${START_FORMS}. A replay includes messages with QoS 0.`),
         workers: workersSchema,
+        timeoutSeconds: timeoutSchema,
       })
       .meta({ id: "ShareGroupChange" }),
     response: { status: 200, description: "The updated group.", body: groupDetailsSchema },
@@ -168,7 +186,7 @@ export const groupRoutes: readonly Route[] = [
       const { query, body, request } = call;
       const name = begin(context, request, query.group, body);
       existingGroup(context, name);
-      return put(context, call, name, { workers: body.workers, start: ["seek", body.seek] });
+      return put(context, call, name, { ...body, start: ["seek", body.seek] });
     },
   }),
 

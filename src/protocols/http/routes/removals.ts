@@ -6,6 +6,7 @@ import { invalid, JangadaError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { NO_REMOVALS, type Removals } from "../../../base/texts/removals.ts";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import type { BacklogRelease } from "../../../services/retention/control.ts";
 import {
   removedWithImports,
   removedWithTopic,
@@ -44,11 +45,23 @@ export const removalsShape = {
 };
 
 export const removalsSchema = z
-  .object(removalsShape)
+  .object({
+    ...removalsShape,
+    skipped: positive
+      .optional()
+      .describe("The number of waiting messages that a session, consumer or group will not get, if any."),
+    endedGroups: z
+      .array(z.string())
+      .readonly()
+      .optional()
+      .describe(
+        "The shared subscriptions that end with their last worker's session and skip messages, if any.",
+      ),
+  })
   .meta({ id: "Removals" })
-  .describe("What an action removes for good.");
+  .describe("What an action removes for good, or skips.");
 
-const SUBJECTS = ["topic", "imported", "user", "session", "consumer", "group"] as const;
+const SUBJECTS = ["topic", "imported", "user", "session", "connection", "consumer", "group"] as const;
 
 const actionSchema = z
   .strictObject({
@@ -56,6 +69,7 @@ const actionSchema = z
     imported: z.string().optional().describe("Counts for removing the imported readings of this filter."),
     user: z.string().optional().describe("Counts for removing this user."),
     session: z.string().optional().describe("Counts for deleting the session with this client id."),
+    connection: z.string().optional().describe("Counts for disconnecting the MQTT client with this id."),
     consumer: z
       .string()
       .optional()
@@ -82,7 +96,7 @@ export const countRemovalsRoute: Route = route({
   atOnce: 2,
   tag: "topics",
   summary:
-    "Counts the messages that would go with a topic, imported readings, a user, a session, a consumer or a group; changes nothing",
+    "Counts the messages that would go with a topic, imported readings, a user, a session, a connection, a consumer or a group; changes nothing",
   requires: "admin",
   body: actionSchema,
   bodyBytesMax: limits.consumerBodyBytesMax,
@@ -105,10 +119,16 @@ export const countRemovalsRoute: Route = route({
   },
 });
 
+/** Counts the messages that a change of backlogs skips, and those that retention then removes. */
+export async function previewRelease(context: HttpContext, release: BacklogRelease): Promise<Removals> {
+  const removes = await context.ofMember().retention.previewRelease(release);
+  return { ...removes, ...(await context.monitoring.overview.skipped.of(release)) };
+}
+
 async function count(context: HttpContext, response: ServerResponse, action: Action): Promise<Removals> {
   const { broker } = context;
-  const { retention } = context.ofMember();
-  const { topic, imported, user, session, consumer: name = "", patch, put } = action;
+  const preview = (release: BacklogRelease): Promise<Removals> => previewRelease(context, release);
+  const { topic, imported, user, session, connection, consumer: name = "", patch, put } = action;
   if (topic !== undefined) {
     assertStored(topic);
     return removedWithTopic(broker, topic);
@@ -117,9 +137,12 @@ async function count(context: HttpContext, response: ServerResponse, action: Act
     if (!isTopicFilter(imported)) throw new JangadaError("invalid_filter");
     return removedWithImports(broker, imported);
   }
-  if (user !== undefined) return removedWithUsers(broker, retention, new Set([user]));
-  if (session !== undefined)
-    return retention.previewRelease({ endsSession: ({ clientId }) => clientId === session });
+  if (user !== undefined) return removedWithUsers(broker, preview, new Set([user]));
+  // A session without an expiry ends with its connection.
+  if (connection !== undefined && broker.state.sessions.byClientId(connection)?.expirySeconds !== 0)
+    return NO_REMOVALS;
+  const id = session ?? connection;
+  if (id !== undefined) return preview({ endsSession: ({ clientId }) => clientId === id });
   if (action.group !== undefined) {
     const group = findGroup(context, parseGroup(action.group));
     if (group === undefined) return NO_REMOVALS;
@@ -128,7 +151,7 @@ async function count(context: HttpContext, response: ServerResponse, action: Act
       action.seek === undefined
         ? undefined
         : await startPositionOf(context, response, [filter], "seek", action.seek);
-    return retention.previewRelease({ group: { number, seek } });
+    return preview({ group: { number, seek } });
   }
 
   const before = context.consumers.byName(name)?.settings;
@@ -143,5 +166,5 @@ async function count(context: HttpContext, response: ServerResponse, action: Act
       : await startPositionOf(context, response, filters ?? [], "seek", patch.seek);
   if (seek === undefined && filters !== null && before.filters.every((filter) => filters.includes(filter)))
     return NO_REMOVALS;
-  return retention.previewRelease({ consumer: { name, filters, seek } });
+  return preview({ consumer: { name, filters, seek } });
 }

@@ -223,7 +223,10 @@ export const sessionRoutes: readonly Route[] = [
     response: NO_CONTENT,
     errors: ["session_not_found", ...WRITE_ERRORS],
     async handle({ params, request }, context) {
+      const session = context.broker.state.sessions.byClientId(params.id);
+      const skipped = await context.monitoring.overview.skipped.ofSessions(session ? [session] : []);
       await submitAsAdmin(context, request, { kind: "displace-session", clientId: params.id, forget: true });
+      if (skipped > 0) context.metrics.dropped("skipped", skipped);
     },
   }),
 ];

@@ -40,6 +40,7 @@ const dropsSchema = z
     undeliverable: count.describe(
       "Messages that had expired or been deleted, that their worker could not receive, or that an operator discarded while they were failing.",
     ),
+    skipped: count.describe("Waiting messages that an operator skipped with a seek."),
   })
   .meta({ id: "ShareDrops" });
 
@@ -85,6 +86,11 @@ export const groupSchema = z
       .array(z.string())
       .describe(
         "The users and @groups that may be workers, besides administrators. If empty, any reader may.",
+      ),
+    timeoutSeconds: count
+      .nullable()
+      .describe(
+        "How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit.",
       ),
     permanent: z
       .boolean()

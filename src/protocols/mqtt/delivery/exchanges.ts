@@ -9,6 +9,7 @@ import type { Session } from "../../../state-machine/sessions/session-view.ts";
 import { PacketRefused } from "../packets/refusal.ts";
 import type { DeliveryOptions, Pump } from "./context.ts";
 import { type ExchangeTable, LIVE, Stage } from "./exchange-table.ts";
+import { LeadingMessages } from "./leading-messages.ts";
 import type { Outbox } from "./outbox.ts";
 import { packetIdOf } from "./packet-id.ts";
 import type { SourceProgress } from "./progress.ts";
@@ -24,6 +25,8 @@ export class Exchanges {
    * packet identifier that looks free on this node may still be in use at the client.
    */
   isResuming = false;
+  /** It is created with the first message of a shared subscription. */
+  leading: LeadingMessages | null = null;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #table: ExchangeTable;
@@ -59,6 +62,7 @@ export class Exchanges {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
     if (stage === Stage.AwaitsPubrec) {
+      this.#noteAcknowledged(slot);
       if (reason >= FAILURE_MIN) this.#end(packetId, stage, reason);
       else this.reporter.received(slot, packetId);
       this.#outbox.acknowledged(packetId);
@@ -178,6 +182,9 @@ export class Exchanges {
     const { packetId, received } = exchange;
     const isOpen = this.#table.open(exchange, received ? Stage.AwaitsPubcomp : Stage.Unsent);
     if (isOpen && received) this.#outbox.release(packetId);
+    if (received || !this.reporter.isShared(exchange.source)) return;
+    this.leading ??= new LeadingMessages();
+    this.leading.sent(exchange.position);
   }
 
   /**
@@ -212,9 +219,15 @@ export class Exchanges {
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
     if (stage === Stage.Done || stage === Stage.Unsent) return false;
     if (stage !== expected) throw outOfTurn(packetId);
+    if (stage === Stage.AwaitsPuback) this.#noteAcknowledged(slot);
     if (reason >= FAILURE_MIN) this.reporter.rejected(this.#table.exchangeAt(slot), reason);
     this.reporter.done(slot, packetId);
     return true;
+  }
+
+  #noteAcknowledged(slot: number): void {
+    if (this.leading !== null && this.reporter.isShared(this.#table.sourceAt(slot)))
+      this.leading.acknowledged(this.#table.positionAt(slot));
   }
 
   /**

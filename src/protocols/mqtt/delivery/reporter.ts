@@ -156,6 +156,10 @@ export class Reporter implements ProgressReporter {
     return tracked ?? this.track(new SourceProgress(source, null, this.sharedWindows));
   }
 
+  isShared(source: number): boolean {
+    return source !== LIVE && this.#others?.get(source)?.isShared === true;
+  }
+
   /**
    * Submits this client's delivery progress to the cluster at the end of the event loop turn. Use it when the
    * client cannot continue until the commit.

@@ -14,7 +14,7 @@ import type { StoredMessage } from "../../../state-machine/message.ts";
 import { partsOf } from "../../../topics/filter.ts";
 import type { FilterSet, Match } from "../../../topics/filter-set.ts";
 import type { DeliveryBatch } from "../../../topics/subscriber.ts";
-import type { DeliveryOptions } from "./context.ts";
+import { currentSession, type DeliveryOptions } from "./context.ts";
 import { LIVE } from "./exchange-table.ts";
 import type { Exchanges } from "./exchanges.ts";
 import type { Outbox } from "./outbox.ts";
@@ -70,6 +70,7 @@ export class Sender {
    * The check is skipped while both are unchanged.
    */
   #readable: { readonly filters: FilterSet; readonly permissions: Permissions } | null = null;
+  #hasLoggedRevoked = false;
 
   constructor(options: DeliveryOptions, outbox: Outbox, exchanges: Exchanges) {
     this.#options = options;
@@ -95,7 +96,9 @@ export class Sender {
     const qos = message === null ? match.qos : deliveryQosOf(message, match);
     if (qos > 0 && !this.exchanges.canTrack(progress, offer.again)) return false;
     const obstacle = this.#obstacleTo(message);
+    if (obstacle === "not_authorized" && this.#keepsBacklog(progress)) return false;
     if (message === null || obstacle !== null) {
+      if (obstacle === "not_authorized" && qos > 0 && !offer.isRetained) this.#countRevoked(progress);
       // An expired retained message is not counted, because it would be counted again for every SUBSCRIBE.
       const isDue = !offer.isRetained && (qos > 0 || progress?.dropsQos0(position) !== true);
       if (obstacle === "expired" && isDue) this.#options.context.metrics.dropped("expired", 1);
@@ -215,6 +218,8 @@ export class Sender {
   ): boolean {
     if (this.outbox.capacity <= 0) return false;
     const found = this.#obstacleTo(message);
+    if (found === "not_authorized" && this.#keepsBacklog(progress)) return false;
+    if (found === "not_authorized" && !isRetained) this.#countRevoked(progress);
     if (found === "expired" && inflight.some(({ qos }) => qos === 1))
       this.#options.context.metrics.dropped("expired", 1);
     progress?.endDropRun();
@@ -268,6 +273,29 @@ export class Sender {
     const edits = checked?.except === filters.except ? filters.editsSince(checked) : null;
     if (edits === null) return filters.filters.map(({ filter }) => filter);
     return edits.flatMap(({ filter }) => (filter === undefined ? [] : partsOf(filter)));
+  }
+
+  /**
+   * Returns whether a persistent session's messages wait for a permission instead of being skipped. They do while it
+   * may read none of its filters, as happens between a revocation and the grant that replaces it.
+   */
+  #keepsBacklog(progress: SourceProgress | null): boolean {
+    const session = currentSession(this.#options);
+    if (progress === null || progress.isShared || !session?.activeCount) return false;
+    const { permissions } = this.#options.access;
+    return session.subscriptions.every(
+      ({ filter, until }) => Number.isFinite(until) || permissions.within(filter)?.length === 0,
+    );
+  }
+
+  /** Counts a message that is skipped for lack of a permission. A shared subscription makes a dead letter of it. */
+  #countRevoked(progress: SourceProgress | null): void {
+    if (progress?.isShared === true) return;
+    const { context, clientId } = this.#options;
+    context.metrics.dropped("revoked", 1);
+    if (!this.#hasLoggedRevoked)
+      context.logger.warn({ clientId }, "a subscriber missed messages of revoked topics");
+    this.#hasLoggedRevoked = true;
   }
 
   /** Returns why a message must not be sent, or `null` if it may be. */

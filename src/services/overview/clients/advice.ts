@@ -90,6 +90,10 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
   disconnected: ["it ended the connection itself", ""],
   ended: ["its stream was complete", ""],
+  ack_timeout: [
+    "it held messages of a shared subscription, and acknowledged none within the group's timeout",
+    "Find out why its program hangs. If its jobs take that long, run `jangada share set GROUP --timeout TIME`.",
+  ],
   kicked: ["an operator disconnected it", ""],
   shutting_down: ["the node was stopping", "Let it connect again, to this node or to another."],
   node_down: [

@@ -79,6 +79,7 @@ export function describeGroup({ calendar }: ShareState, group: SharedGroupView) 
         mayRead: member.session.owner === null ? null : readablePart(member),
       })),
     namedWorkers: [...group.workers],
+    timeoutSeconds: group.timeoutMs === 0 ? null : group.timeoutMs / 1_000,
     permanent: group.isKept,
     ended: ended && { at: calendar.dateOf(ended.atMs), reason: ended.reason },
     backlog: waiting,

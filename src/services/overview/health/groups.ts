@@ -1,5 +1,5 @@
 /** Pure functions that report the health of shared subscriptions, which are also called groups, for GET /overview. */
-import { formatCount } from "../../../../common/format.ts";
+import { formatCount, formatSpan } from "../../../../common/format.ts";
 import { endCauseText } from "../../../base/texts/shared-subscriptions.ts";
 import type { Session } from "../../../state-machine/sessions/session-view.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
@@ -7,6 +7,7 @@ import {
   connectedWorkers,
   isStuck,
   nameOfGroup,
+  stalledWorkers,
   withheldIn,
 } from "../../shared-subscriptions/group-status.ts";
 import type { Lag, OverviewProblem } from "../base/report.ts";
@@ -16,6 +17,7 @@ import { HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf } from "./problem
 
 /** The most groups that are named for each kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;
+const WORKERS_NAMED_MAX = 3;
 /** How long all workers may be offline, as during a deployment, before even a short backlog is reported. */
 const OFFLINE_MS_MAX = 5 * MINUTE_MS;
 
@@ -105,6 +107,25 @@ const RULES: readonly Rule[] = [
       }),
   },
   {
+    applies: (group, { nowMs }) => stalledWorkers(group, nowMs).length > 0,
+    describe({ group, title, argument }, { nowMs }) {
+      const facts = stalledWorkers(group, nowMs)
+        .slice(0, WORKERS_NAMED_MAX)
+        .map(
+          ({ session, count, silentSinceMs }) =>
+            `${session.clientId} holds ${formatCount(count, "message")}, and has acknowledged none for ${formatSpan(nowMs - silentSinceMs)}`,
+        );
+      const end =
+        group.timeoutMs === 0
+          ? "The group has no timeout, so it keeps them while it is connected"
+          : `It is disconnected after ${formatSpan(group.timeoutMs)}`;
+      return problem("share_worker_stalled", false, {
+        cause: `${title} has messages that wait beside idle workers: the worker ${facts.join("; ")}.`,
+        remedy: `Restart that worker, and find out why it hangs. ${end} (\`jangada share set ${argument} --timeout TIME\`). If its jobs take this long, lower its Receive Maximum.`,
+      });
+    },
+  },
+  {
     applies: (group) => withheldIn(group) > 0,
     describe: ({ group, title, argument }) =>
       problem("share_unauthorized", false, {
@@ -155,7 +176,8 @@ const RULES: readonly Rule[] = [
       group.waiting >= SLOW.messages &&
       group.waiting - withheldIn(group) >= SLOW.messages &&
       !isAbandoned(group, asked) &&
-      !isStuck(group),
+      !isStuck(group) &&
+      stalledWorkers(group, asked.nowMs).length === 0,
     describe(subject) {
       const { group, title } = subject;
       return problem("slow_share", false, {

@@ -10,8 +10,11 @@ import { MINUTE_MS, problem, whole } from "./problems.ts";
  */
 const OVERLOADED_STEPS_MIN = 3;
 const DROPPED = "messages_dropped ";
-/** These drops are no problem: MQTT keeps no QoS 0 message for an offline session, and a publisher asks for expiry. */
-const EXPECTED_DROPS = [`${DROPPED}offline`, `${DROPPED}expired`];
+/**
+ * These drops are no problem: MQTT keeps no QoS 0 message for an offline session, a publisher asks for expiry, and an
+ * operator agrees to skip messages.
+ */
+const EXPECTED_DROPS = [`${DROPPED}offline`, `${DROPPED}expired`, `${DROPPED}skipped`];
 
 export function* overloadProblems(
   node: string,

@@ -43,6 +43,7 @@ const TOTALS: readonly Figure[] = [
     "Messages that retention removed while they were waiting for delivery",
     ({ counts }) => counts.lost,
   ],
+  ["skipped", "Waiting messages that an operator skipped", ({ counts }) => counts.skipped],
 ];
 
 const BRIDGE_TOTALS: readonly Figure[] = [

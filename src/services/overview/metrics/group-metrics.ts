@@ -4,7 +4,7 @@
  */
 import type { Metrics } from "../../../base/runtime/metrics.ts";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
-import { withheldIn } from "../../shared-subscriptions/group-status.ts";
+import { stalledWorkers, withheldIn } from "../../shared-subscriptions/group-status.ts";
 
 const GAUGES: readonly (readonly [name: string, help: string, read: (group: SharedGroupView) => number])[] = [
   [
@@ -24,7 +24,24 @@ const GAUGES: readonly (readonly [name: string, help: string, read: (group: Shar
   ],
 ];
 
-export function registerGroupMetrics(metrics: Metrics, all: () => Iterable<SharedGroupView>): void {
+const STALLED_LISTED_MAX = 10;
+
+/** `nowMs` returns the present log time. */
+export function registerGroupMetrics(
+  metrics: Metrics,
+  all: () => Iterable<SharedGroupView>,
+  nowMs: () => number,
+): void {
+  metrics.gauges(
+    "shared_worker_stalled_seconds",
+    "Time for which a worker of a shared subscription has held up messages beside idle workers, for up to ten of them",
+    "client",
+    () =>
+      [...all()]
+        .flatMap((group) => stalledWorkers(group, nowMs()))
+        .slice(0, STALLED_LISTED_MAX)
+        .map(({ session, silentSinceMs }) => [session.clientId, (nowMs() - silentSinceMs) / 1_000]),
+  );
   for (const [name, help, read] of GAUGES)
     metrics.gauge(name, help, () => [...all()].reduce((sum, group) => sum + read(group), 0));
 }

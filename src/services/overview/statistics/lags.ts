@@ -274,16 +274,14 @@ export class Lags {
   }
 
   #readerOf(session: Session): Reader {
-    const { clientId, live, inflight, owner, shared, subscriptions } = session;
-    // Exclude QoS 0 subscriptions, which receive no backlog when the client reconnects.
-    const withBacklog = subscriptions.filter(({ qos }) => qos > 0);
-    const open = inflight?.filter(({ source }) => source === 0).length ?? 0;
+    const { clientId, owner, shared } = session;
+    const { cursors, more } = ownBacklogOf(session);
     const waiting = this.#waitingFor(session);
     return {
       key: clientId,
       isOffline: owner === null,
-      cursors: cursorsOf(withBacklog, Math.max(live.through, live.inflightThrough)),
-      more: open - live.done.length + shared.length + waiting,
+      cursors,
+      more: more + shared.length + waiting,
       outflow: owner === null && waiting === 0 ? 0 : null,
     };
   }
@@ -327,6 +325,17 @@ export class Lags {
     const { older } = samples;
     return older && rounded((1_000 * (lag - older.lag)) / (atMs - older.atMs));
   }
+}
+
+/** Describes what waits for a session's non-shared subscriptions, according to the replicated state. */
+export function ownBacklogOf({ live, inflight, subscriptions }: Session): Pick<Reader, "cursors" | "more"> {
+  // Exclude QoS 0 subscriptions, which receive no backlog when the client reconnects.
+  const withBacklog = subscriptions.filter(({ qos }) => qos > 0);
+  const open = inflight?.filter(({ source }) => source === 0).length ?? 0;
+  return {
+    cursors: cursorsOf(withBacklog, Math.max(live.through, live.inflightThrough)),
+    more: open - live.done.length,
+  };
 }
 
 /**

@@ -4,7 +4,7 @@ import { ERROR_CODES } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import type { CommandActor } from "../../access/commands.ts";
-import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION, SKIP_COUNTS_SINCE } from "../../cluster-version.ts";
 import type { Marks } from "../../command.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { redriveLetters } from "../../dead-letters/steering.ts";
@@ -104,12 +104,14 @@ export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
   };
 }
 
-export function sinceOfPut({ settings }: PutConsumerCommand): number {
+export function sinceOfPut({ settings, skipped }: PutConsumerCommand): number {
+  if (skipped !== undefined) return SKIP_COUNTS_SINCE;
   return settings.dropsWhenFull ? FULL_BACKLOGS_SINCE : BASE_FORMAT_VERSION;
 }
 
 export function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   if (command.settings.dropsWhenFull && state.clusterVersion < FULL_BACKLOGS_SINCE) return UPGRADE_PENDING;
+  if (command.skipped !== undefined && state.clusterVersion < SKIP_COUNTS_SINCE) return UPGRADE_PENDING;
   const { name, settings, revision, seek, isPaused, redrives } = command;
   const { consumers, head } = state;
   const detail = problemOfName(name) ?? problemOfSettings(settings);
@@ -148,6 +150,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   }
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
+  consumer.counts.skipped += command.skipped ?? 0;
   queueAlarms(consumer, alarms);
   // A consumer that now drops, or that has moved, accepts publishes at once. The leader checks it again.
   if (consumer.isFull) consumers.setFull(consumer, seek === null);

@@ -4,7 +4,7 @@
  */
 import { limits } from "../../../base/limits/limits.ts";
 import { sinceOfIdentity } from "../../access/codec.ts";
-import { BASE_FORMAT_VERSION } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION, WORKER_TIMEOUTS_SINCE } from "../../cluster-version.ts";
 import type { SessionOwner } from "../../effects.ts";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
 import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../../replay-rules.ts";
@@ -78,6 +78,7 @@ export const SESSIONS = {
       apply: applyOpen,
     },
     "close-session": {
+      since: ({ blamed }) => (blamed === undefined ? BASE_FORMAT_VERSION : WORKER_TIMEOUTS_SINCE),
       codec: CLOSE_SESSION_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,

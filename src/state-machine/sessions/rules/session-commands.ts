@@ -225,7 +225,7 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   state.presences.noteClient(session, command.reason ?? "connection_lost", {
     clientReason: command.clientReason,
   });
-  state.shares.blame(session);
+  state.shares.blame(session, command.blamed && new Set(command.blamed));
   endConnection(state, session, effects);
   return DONE;
 }

@@ -38,6 +38,7 @@ const DEPARTURES: Readonly<Record<DisplacedReason, string>> = {
   administrative: "kicked",
   node_down: "node_down",
   revoked: "not_authorized",
+  ack_timeout: "ack_timeout",
 };
 
 /** Ends a session's connection, and also the session if its expiry interval is 0 (MQTT 5.0, 3.1.2.11.2). */

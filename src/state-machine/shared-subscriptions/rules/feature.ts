@@ -24,6 +24,8 @@ import {
   applyPutGroup,
   applySteerGroup,
   forgetGroupLetters,
+  runGroupTimers,
+  sinceOfPutGroup,
   withGroup,
 } from "./group-commands.ts";
 import { SharedLoader } from "./load.ts";
@@ -58,6 +60,7 @@ export const SHARED_SUBSCRIPTIONS = {
     },
     "put-group": {
       ...OF_GROUPS,
+      since: sinceOfPutGroup,
       codec: PUT_GROUP_CODEC,
       growth: {
         // A seek is how an operator gives up a backlog, so it must work on a full disk.
@@ -115,12 +118,12 @@ export const SHARED_SUBSCRIPTIONS = {
   loader: (state) => new SharedLoader(state),
   memoryBytes: ({ shares }) => shares.memoryBytes,
   nextDueMs: ({ shares }) => shares.nextDueMs(),
-  runDue: ({ shares, timeMs }) => shares.runDue(timeMs),
+  runDue: runGroupTimers,
   settle: ({ shares, head }, effects) => shares.settle(head, effects),
   onMessage: {
     appended: ({ shares }, message, effects) => shares.assign(message, effects),
-    // A message with QoS 0 is passed on or dropped, but never queued.
-    needsSync: () => false,
+    // The other groups pass a message with QoS 0 on or drop it, but never queue it.
+    needsSync: ({ shares }, { topic }) => shares.collectsQos0(topic),
     mayStartTimer: () => false,
   },
   hooks: {
@@ -129,6 +132,7 @@ export const SHARED_SUBSCRIPTIONS = {
       return true;
     },
     topicRemoving: ({ shares }, { ref }, isDeleted) => shares.topicRemoving(ref, isDeleted),
+    backlogs: ({ shares }) => Iterator.from(shares.cursors()).filter(({ hasQos0 }) => hasQos0),
     accessChanged: ({ shares }) => shares.accessChanged(),
   },
   queries: ({ shares }): SharedSubscriptionQueries => ({ shares }),
@@ -151,11 +155,11 @@ export const SHARED_SUBSCRIPTIONS = {
     );
     metrics.totals(
       "shared_messages_dropped",
-      "Messages of shared subscriptions dropped because the backlog was full (no_room), their session or the last subscription ended (ended), or no subscriber was available at QoS 0 (unheard)",
+      "Messages of shared subscriptions dropped because the backlog was full (no_room), their session or the last subscription ended (ended), no subscriber was available at QoS 0 (unheard), or a seek passed them (skipped)",
       "reason",
       () => {
-        const { lost, ended, unheard } = view().shares.counts;
-        return Object.entries({ no_room: lost, ended, unheard });
+        const { lost, ended, unheard, skipped } = view().shares.counts;
+        return Object.entries({ no_room: lost, ended, unheard, skipped });
       },
     );
   },

@@ -1,11 +1,13 @@
 /** Applies the commands with which operators and the leader act on a shared subscription. */
 import { limits } from "../../../base/limits/limits.ts";
 import { groupOfDeadTopic, isShareName, isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { SKIP_COUNTS_SINCE, WORKER_TIMEOUTS_SINCE } from "../../cluster-version.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { discardLetters, JOB_NOT_FOUND, redriveLetters, settleLetter } from "../../dead-letters/steering.ts";
 import { dropAt } from "../../drops.ts";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.ts";
 import { STORED_GROUPS_SINCE } from "../../replay-rules.ts";
+import { displace, loseConnections } from "../../sessions/rules/session-lifecycle.ts";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.ts";
 import type { State } from "../../state.ts";
 import type {
@@ -48,20 +50,39 @@ export function withGroup<Kind extends OfGroup>(
   };
 }
 
+export function sinceOfPutGroup({ timeoutMs, skipped }: PutGroupCommand): number {
+  if (timeoutMs !== undefined) return WORKER_TIMEOUTS_SINCE;
+  return skipped === undefined ? STORED_GROUPS_SINCE : SKIP_COUNTS_SINCE;
+}
+
 export function applyPutGroup(
   { clusterVersion, shares, head }: State,
   command: PutGroupCommand,
 ): CommandResult {
-  if (clusterVersion < STORED_GROUPS_SINCE) return UPGRADE_PENDING;
-  const { share, filter, workers, seek } = command;
+  if (clusterVersion < sinceOfPutGroup(command)) return UPGRADE_PENDING;
+  const { share, filter, workers, seek, timeoutMs, skipped = 0 } = command;
   if (!isShareName(share) || !isTopicFilter(filter))
     return invalid("a group has a share name and a topic filter");
   if ((workers?.length ?? 0) > limits.consumerWorkersMax)
     return invalid(`a group names at most ${limits.consumerWorkersMax} workers`);
   const group = shares.keep(command);
   if (workers !== null) shares.setWorkers(group, workers);
-  if (seek !== null) group.seek(Math.min(seek.after, head), seek.messages, head);
+  if (timeoutMs !== undefined) group.timeoutMs = timeoutMs;
+  if (seek !== null) group.seek(Math.min(seek.after, head), seek.messages, skipped, head);
   return DONE;
+}
+
+/**
+ * Runs the groups' timers, and disconnects the workers that hang. That counts against their messages like a crash,
+ * or a message that makes workers hang would go round for ever.
+ */
+export function runGroupTimers(state: State, effects: EffectList): void {
+  const hung = state.shares.runDue(state.timeMs);
+  for (const session of hung) {
+    state.shares.blame(session);
+    displace(state, session, "ack_timeout", effects);
+  }
+  loseConnections(state, hung, effects);
 }
 
 export function applyDeleteGroup({ shares }: State, group: SharedGroup): CommandResult {

@@ -92,13 +92,14 @@ export class SharedLoader implements Loader {
     }
   }
 
-  #loadHeld(group: SharedGroup, { session, window, trial, items }: Held): void {
+  #loadHeld(group: SharedGroup, { session, window, trial, silentSinceMs, items }: Held): void {
     const of = this.#state.sessions.byNumber(session);
     const isNewer = items.some(({ asOf }) => asOf > this.#state.head);
     if (of === undefined || isNewer) throw corruptStateError(`session ${session} cannot hold what it does`);
     const member = group.members.ensure(of);
     member.window = window;
     member.trial = trial;
+    member.silentSinceMs = silentSinceMs;
     for (const item of items) member.hold(item);
     group.tally.held += member.count;
     group.tally.trials += Number(member.isOnTrial);

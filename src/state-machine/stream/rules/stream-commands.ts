@@ -2,7 +2,11 @@
  * Applies the commands that raise the cluster version, record a change of the wall clock, and set the random
  * suffix of event ids.
  */
-import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "../../cluster-version.ts";
+import {
+  NEWEST_CLUSTER_VERSION,
+  unknownClusterVersion,
+  WORKER_TIMEOUTS_SINCE,
+} from "../../cluster-version.ts";
 import { followDates } from "../../delays/rules/follow-dates.ts";
 import { type CommandResult, DONE } from "../../effects.ts";
 import { FORMER_TAGS_MAX, MORE_FORMER_TAGS_MAX } from "../../records/records.ts";
@@ -20,7 +24,9 @@ export function applyAdopt(state: State, { clusterVersion }: AdoptClusterVersion
     state.recordingStart.beginDrops(state.head);
   if (state.clusterVersion < UNCONFIRMED_SINCE && clusterVersion >= UNCONFIRMED_SINCE)
     state.recordingStart.beginUnconfirmed(state.head);
+  const hadTimeouts = state.clusterVersion >= WORKER_TIMEOUTS_SINCE;
   if (clusterVersion > state.clusterVersion) state.clusterVersion = clusterVersion;
+  if (!hadTimeouts && clusterVersion >= WORKER_TIMEOUTS_SINCE) state.shares.beginTimeouts();
   return DONE;
 }
 
