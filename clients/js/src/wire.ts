@@ -270,6 +270,8 @@ export interface components {
             readonly user?: string;
             /** Counts for deleting the session with this client id. */
             readonly session?: string;
+            /** Counts for disconnecting the MQTT client with this id. */
+            readonly connection?: string;
             /** Counts for deleting this consumer, or for changing it if `patch` or `put` is given. */
             readonly consumer?: string;
             readonly patch?: components["schemas"]["ConsumerChange"];
@@ -430,6 +432,10 @@ export interface components {
             readonly delayed?: number;
             /** True if more may be removed, because the member could not read its stored messages. */
             readonly incomplete?: boolean;
+            /** The number of waiting messages that a session, consumer or group will not get, if any. */
+            readonly skipped?: number;
+            /** The shared subscriptions that end with their last worker's session and skip messages, if any. */
+            readonly endedGroups?: readonly string[];
         };
         readonly RetentionRules: {
             readonly rules: readonly components["schemas"]["ListedRetentionRule"][];
@@ -513,12 +519,12 @@ export interface components {
             readonly topics: number;
             /** The number of messages in the rule's topics before the change. */
             readonly messages: number;
-            /** What an action removes for good. */
+            /** What an action removes for good, or skips. */
             readonly removes: components["schemas"]["Removals"];
             readonly warnings: readonly string[];
         };
         readonly RetentionPreview: {
-            /** What an action removes for good. */
+            /** What an action removes for good, or skips. */
             readonly removes: components["schemas"]["Removals"];
         };
         readonly PostponedRemovals: {
@@ -1083,6 +1089,8 @@ export interface components {
             readonly retried: number;
             /** The number of messages that retention removed while they were waiting for delivery. */
             readonly lost: number;
+            /** The number of waiting messages that a seek or a change of the filters skipped. */
+            readonly skipped: number;
             /** The number of dead letters that have not been redriven or discarded. */
             readonly dead: number;
             /** The most recent error. Its message is masked as `***`, except for administrators and the workers of a pull consumer that have no deny rule on its topics. */
@@ -1598,6 +1606,8 @@ export interface components {
             readonly workers: readonly components["schemas"]["ShareWorker"][];
             /** The users and @groups that may be workers, besides administrators. If empty, any reader may. */
             readonly namedWorkers: readonly string[];
+            /** How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit. */
+            readonly timeoutSeconds: number | null;
             /** Whether an operator has created the group, so that it lasts without workers. */
             readonly permanent: boolean;
             /** When and why the group ended. Null while it collects messages. */
@@ -1644,6 +1654,8 @@ export interface components {
             readonly workerLeft: number;
             /** Messages that had expired or been deleted, that their worker could not receive, or that an operator discarded while they were failing. */
             readonly undeliverable: number;
+            /** Waiting messages that an operator skipped with a seek. */
+            readonly skipped: number;
         };
         readonly NewShareSettings: {
             /** With `topic`, the messages of each key go to one worker, in order. With `none`, the workers take turns. */
@@ -1693,6 +1705,8 @@ export interface components {
             readonly workers: readonly components["schemas"]["ShareWorker"][];
             /** The users and @groups that may be workers, besides administrators. If empty, any reader may. */
             readonly namedWorkers: readonly string[];
+            /** How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit. */
+            readonly timeoutSeconds: number | null;
             /** Whether an operator has created the group, so that it lasts without workers. */
             readonly permanent: boolean;
             /** When and why the group ended. Null while it collects messages. */
@@ -1719,12 +1733,16 @@ export interface components {
             readonly from?: string;
             /** The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may. */
             readonly workers?: readonly string[] | null;
+            /** How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit. A new group has 1800. */
+            readonly timeoutSeconds?: number | null;
         };
         readonly ShareGroupChange: {
             /** Where the group continues: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. A replay includes messages with QoS 0. */
             readonly seek?: string;
             /** The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may. */
             readonly workers?: readonly string[] | null;
+            /** How long a worker may hold messages without acknowledging any, before it is disconnected if another is idle. Null for no limit. A new group has 1800. */
+            readonly timeoutSeconds?: number | null;
         };
         readonly ShareGroupRemoval: {
             /** The group if it still has workers, or has ended and has drops or dead letters to show. */

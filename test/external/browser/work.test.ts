@@ -162,6 +162,36 @@ it("a group's page redrives and discards its dead letters, replays its messages,
   expect(said).toEqual([]);
 });
 
+it("forgetting a group's last worker, and a seek, ask with the number of waiting messages", async () => {
+  const group = "$share/meters/meters/#";
+  const worker = await mqtt.connectAsync(`mqtt://127.0.0.1:${open.mqtt.port}`, {
+    clientId: "reader",
+    clean: false,
+  });
+  await worker.subscribeAsync(group, { qos: 1 });
+  await worker.endAsync();
+  for (let at = 0; at < 16; at += 1) await client.publish("meters/1", { at });
+  const dialog = page.getByRole("dialog");
+  await page.goto(`${homeOf(open)}/#/clients?client=reader`);
+  await page.getByRole("button", { name: /^Forget/ }).click();
+  await shows(dialog, `This will skip 16 waiting messages and end the group ${group}.`);
+  await page.screenshot({ path: "/tmp/shares-shot1.png" });
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await visit();
+  await page.getByRole("link", { name: group }).click();
+  await shows(page.locator(".settings"), "Worker timeout30 min");
+  await button("Seek to replay").click();
+  await page.getByLabel("Continue at").fill("latest");
+  await dialog.getByRole("button", { name: "Seek" }).click();
+  await shows(dialog, "This will skip 16 waiting messages. Nothing was changed yet.");
+  await page.screenshot({ path: "/tmp/shares-shot2.png" });
+  await page.getByLabel("Go ahead all the same").check();
+  await dialog.getByRole("button", { name: "Seek" }).click();
+  await shows(main(), "skipped by a seek: 16");
+  await page.screenshot({ path: "/tmp/shares-shot3.png" });
+  expect(said).toEqual([]);
+});
+
 it("a dead letter that is sent again (redriven) reaches a worker, and the list then shows only newer dead letters", async () => {
   await bury("mailer", "jobs/mail", { to: "rui" }, "550 mailbox is full");
   await visit();

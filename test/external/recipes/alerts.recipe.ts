@@ -172,6 +172,11 @@ const CASES: readonly Case[] = [
   ["RefusedPublishes", "a publish is a dead letter", withClusterProblem("warning refused_publishes")],
   ["InvalidPayloads", "a schema has refused a message", withClusterProblem("warning invalid_payloads")],
   ["ShareDeadLetters", "there is one", withAll({ jangada_shared_dead_messages: 1 })],
+  [
+    "ShareWorkerStalled",
+    "a worker hangs",
+    withAll({ 'jangada_shared_worker_stalled_seconds{client="w"}': 90 }),
+  ],
   ["ShareNotDelivering", "its workers keep crashing", withClusterProblem("warning share_failing")],
   ["", "a login service fails for one user", withNodeProblem("warning login_service")],
   ["", "a warning has no rule", withNodeProblem("warning flooding_client")],

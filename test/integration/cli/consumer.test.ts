@@ -44,7 +44,7 @@ it("a consumer can be added, changed, paused, rewound and removed", async () => 
   await say("consumer resume jobs");
   expect(await out("consumer show jobs")).toMatch(/^maxAttempts: 5$.*^state: active$/ms);
   expect(await out("consumer redrive jobs")).toBe("offered 0 dead letters again\n");
-  expect(await out("consumer rm jobs")).toBe("removed jobs\n");
+  expect(await out("consumer rm jobs --yes")).toBe("removed jobs\n");
   await expect(say("consumer show jobs")).rejects.toMatchObject({ code: "consumer_not_found" });
 });
 

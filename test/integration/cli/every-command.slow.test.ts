@@ -64,9 +64,9 @@ async function groups(shell: Shell): Promise<void> {
   await shell.run(`share failing ${group}`);
   await shell.run(`share redrive ${group}`, "1 dead letter");
   await shell.run(`share discard ${group} --all`);
-  await shell.run(`share seek ${group} latest`);
+  await shell.run(`share seek ${group} latest --yes`);
   await shell.run(`share show ${group}`, "orders");
-  await shell.run(`share rm ${group}`);
+  await shell.run(`share rm ${group} --yes`);
 }
 
 async function messages(shell: Shell): Promise<void> {
@@ -116,7 +116,7 @@ async function sessions(shell: Shell, mqttUrl: string): Promise<void> {
   await shell.run("trace boiler/mode --client boiler", "no_subscription");
   await shell.run("sessions ls", "boiler");
   await shell.run("sessions show boiler", "boiler");
-  await shell.run("sessions rm boiler");
+  await shell.run("sessions rm boiler --yes");
 }
 
 async function consumers(shell: Shell): Promise<void> {
@@ -138,11 +138,11 @@ async function consumers(shell: Shell): Promise<void> {
   await worker.stop();
   await shell.run("consumer redrive mail");
   await shell.run("consumer pause mail");
-  await shell.run("consumer seek mail latest");
+  await shell.run("consumer seek mail latest --yes");
   await shell.run("consumer resume mail");
   await shell.run("consumer ls", "mail");
   await shell.run("consumer show mail", "letters");
-  await shell.run("consumer rm mail");
+  await shell.run("consumer rm mail --yes");
 
   const webhook = await httpServer((_, response) => response.end());
   await shell.run(`consumer add crm orders --to ${webhook.url}`);

@@ -46,7 +46,7 @@ async function start(config: Partial<ServeConfig> = {}) {
 }
 
 function refusal(lost: string): object {
-  return { code: 2, stderr: expect.stringContaining(`this would remove ${lost}`) };
+  return { code: 2, stderr: expect.stringMatching(`this would (skip .*, and )?remove ${lost}`) };
 }
 
 function fileWith(text: string): string {
@@ -161,14 +161,15 @@ it("`topics export` has all that a deletion removes, and `pub --records` restore
   expect((await cli("import", "export", "copy")).out).toBe(readings.replaceAll("meter", "copy"));
 });
 
-it("removing, editing or moving a consumer needs --yes only for messages that nothing else keeps", async () => {
+it("removing, editing or moving a consumer counts as removed only the messages that nothing else keeps", async () => {
   const { url, cli, publish } = await start();
   await putRule(url, "jobs/#", { last: 1 });
   for (const name of ["work", "spare"]) await cli("consumer", "add", name, "jobs/#");
   const [, second = ""] = await publish("jobs/a", 6);
   await publish("jobs/b", 3);
 
-  expect(await cli("consumer", "rm", "spare")).toMatchObject({ code: 0 });
+  expect((await cli("consumer", "rm", "spare")).stderr).toContain("would skip 9 waiting messages; add --yes");
+  expect(await cli("consumer", "rm", "spare", "--yes")).toMatchObject({ code: 0 });
   expect(await cli("consumer", "rm", "work")).toMatchObject(refusal("7 messages"));
   expect(await cli("consumer", "seek", "work", "latest")).toMatchObject(refusal("7 messages"));
   expect(await cli("consumer", "seek", "work", second)).toMatchObject(refusal("2 messages"));
@@ -213,7 +214,7 @@ it("removing a user needs --yes if delayed messages or a session's backlog go al
   expect(await cli("access", "apply", rules)).toMatchObject(refused);
   expect((await cli("access", "apply", rules, "--dry-run")).stderr).toContain("1 delayed message");
   const ofSession = await sendJson(url, "POST /removals/count", { session: "door" }, root);
-  expect(await jsonOf(ofSession)).toEqual({ topics: 1, messages: 2, bytes: 2 });
+  expect(await jsonOf(ofSession)).toEqual({ topics: 1, messages: 2, bytes: 2, skipped: 3 });
   expect(await cli("user", "rm", "idle")).toMatchObject({ code: 0 });
   expect(await cli("user", "rm", "ana", "--yes")).toMatchObject({ code: 0 });
   expect(String((await cli("delayed", "ls")).stdout)).toBe("");

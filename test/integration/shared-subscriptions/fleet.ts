@@ -70,14 +70,14 @@ export class Fleet {
   }
 
   /** Publishes `count` readings in turn for these trucks. A payload is `TRUCK:NUMBER`. Returns the payloads. */
-  async publish(trucks: readonly string[], count: number, first = 0): Promise<string[]> {
+  async publish(trucks: readonly string[], count: number, first = 0, qos: 0 | 1 = 1): Promise<string[]> {
     this.#publisher ??= await this.connect({ username: "admin", password: this.#rootPassword });
     const payloads = Array.from({ length: count }, (_, at) => `${trucks[at % trucks.length]}:${first + at}`);
     for (let at = 0; at < count; at += 5_000)
       await Promise.all(
         payloads
           .slice(at, at + 5_000)
-          .map((it) => this.#publisher!.publishAsync(`trucks/${it.split(":")[0]}/fuel`, it, { qos: 1 })),
+          .map((it) => this.#publisher!.publishAsync(`trucks/${it.split(":")[0]}/fuel`, it, { qos })),
       );
     return payloads;
   }

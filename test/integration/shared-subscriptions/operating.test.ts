@@ -53,7 +53,7 @@ it("a group starts at the oldest message, and a seek replays from an id or a tim
     ["1h", ["a:0", "a:1", "b:2"]],
   ] as const) {
     fleet.processed.length = 0;
-    expect(await fleet.admin(`share seek ${QUOTED} ${place}`)).toContain(LASTS);
+    expect(await fleet.admin(`share seek ${QUOTED} ${place} --yes`)).toContain(LASTS);
     await processed(fleet, payloads);
   }
   await eventually(async () =>
@@ -117,7 +117,7 @@ it("an ended group says when and why it ended, until it is removed or added agai
   const fleet = await Fleet.start();
   await fleet.offlineWorker("w");
   await fleet.publish(["a"], 20);
-  await fleet.admin("sessions rm w");
+  await fleet.admin("sessions rm w --yes");
   expect(await fleet.admin("share ls")).toMatch(
     /\t20 dropped \(worker left: 20\)\tended 2\S+Z, because its last worker's session was removed$/,
   );
@@ -125,7 +125,7 @@ it("an ended group says when and why it ended, until it is removed or added agai
     /^ended\.at: 2\S+Z\nended\.reason: session_removed$/m,
   );
   expect(await fleet.admin(`share add ${QUOTED} --from 1h`)).toMatch(/^added .*, backlog (about )?20;/);
-  expect(await fleet.admin(`share rm ${QUOTED}`)).toBe(
+  expect(await fleet.admin(`share rm ${QUOTED} --yes`)).toBe(
     `ended ${GROUP}; it stays listed with 40 dropped (worker left: 40) and 0 dead letters, until you remove it again`,
   );
   expect(await fleet.admin(`share rm ${QUOTED}`)).toBe(`removed ${GROUP}`);

@@ -5,7 +5,7 @@ import { Fleet, GROUP } from "./fleet.ts";
 
 const QUOTED = `'${GROUP}'`;
 const asks = (fleet: Fleet, line: string, lost: string): Promise<void> =>
-  expect(fleet.admin(line), line).rejects.toThrow(`this would remove ${lost}; add --yes`);
+  expect(fleet.admin(line), line).rejects.toThrow(`remove ${lost}; add --yes`);
 
 it("moving or removing a group needs --yes for messages that are past their retention", async () => {
   const fleet = await Fleet.start();

@@ -178,4 +178,32 @@ export const GROUPS: readonly Mutant[] = [
     edits: edit(`${SHARES}/suspects.ts`, "this.#round = reader.varint();", "reader.varint();"),
     shows: /another state/,
   },
+  {
+    name: "groups, workers: one that hangs keeps its messages",
+    rule: "a worker that acknowledges nothing for the group's timeout is disconnected if another is idle",
+    nodes: 1,
+    conditions: oneGroup({ scenarios: ["hung worker"] }),
+    edits: edit(`${SHARES}/dispatcher.ts`, "if (member.count === 0) members.restartTimeout(member);", ""),
+    shows: /beside a worker that hangs: .* does not deliver/,
+  },
+  {
+    name: "groups, workers: one that leaves properly is blamed",
+    rule: "a clean DISCONNECT counts against no message that was sent after an acknowledged one",
+    nodes: 1,
+    conditions: oneGroup({ scenarios: ["one job at a time"] }),
+    edits: edit(`${SHARES}/deliveries.ts`, "if (only?.has(item.position) === false) continue;", ""),
+    shows: /leaves properly, which is innocent/,
+  },
+  {
+    name: "groups, workers: the first does not get the QoS 0 messages on disk",
+    rule: "a group that an operator has created collects QoS 0",
+    nodes: 1,
+    conditions: oneGroup({ scenarios: ["QoS 0 backlog"], queueMax: 4 }),
+    edits: edit(
+      `${SHARES}/shared-group.ts`,
+      "if (qos === 0 && mayWait) this.stored.qos0From ||= position;",
+      "",
+    ),
+    shows: /QoS 0: .* does not deliver/,
+  },
 ];

@@ -5,7 +5,10 @@ import type { Life } from "../nodes/life.ts";
 import { viewOf } from "./operator.ts";
 import { filterOf, type GroupPlan } from "./plan.ts";
 
-export function putGroup(plan: GroupPlan, seek: PutGroupCommand["seek"]): Command {
+/** The timeout that the operator sets to catch workers that hang. It exceeds the time that any healthy one takes. */
+export const TIMEOUT_MS = 2_500;
+
+export function putGroup(plan: GroupPlan, seek: PutGroupCommand["seek"]): PutGroupCommand {
   const workers = plan.namedUser === undefined ? null : [plan.namedUser];
   return { kind: "put-group", share: plan.share, filter: filterOf(plan), workers, seek };
 }

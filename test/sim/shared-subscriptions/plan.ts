@@ -15,6 +15,7 @@ const TROUBLES = [
   "absences",
   "redrives",
   "seeks",
+  "hangs",
 ] as const;
 export type Trouble = (typeof TROUBLES)[number];
 
@@ -31,6 +32,9 @@ const SCENARIOS = [
   "discard",
   "seek",
   "late start",
+  "hung worker",
+  "one job at a time",
+  "QoS 0 backlog",
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 

@@ -3,9 +3,9 @@
  * the general checks: exact counts, a limit on crashes, and no dead letter at all.
  */
 import { mayTrim } from "../profile.ts";
-import { deleteGroup, putGroup, steerLetters } from "./commands.ts";
+import { deleteGroup, putGroup, steerLetters, TIMEOUT_MS } from "./commands.ts";
 import type { GroupLog, Reading } from "./observations.ts";
-import { type GroupPlan, nameOf, type Scenario } from "./plan.ts";
+import { type GroupPlan, nameOf, type Scenario, type WorkerPlan } from "./plan.ts";
 import { describeMissing, type Stage } from "./stage.ts";
 import { Worker } from "./worker.ts";
 
@@ -27,6 +27,9 @@ export const SCENARIO_STEPS: Readonly<Record<Scenario, (stage: Stage, log: Group
   discard,
   seek,
   "late start": lateStart,
+  "hung worker": hungWorker,
+  "one job at a time": oneJobAtATime,
+  "QoS 0 backlog": qos0Backlog,
 };
 
 function workersOf(stage: Stage, log: GroupLog): Worker[] {
@@ -121,10 +124,17 @@ function addGroup(
   share: string,
   root: string,
   keptBy: GroupPlan["keptBy"],
+  traits: Partial<WorkerPlan> = {},
 ): [GroupLog, Worker] {
   const { plan, seen } = stage.context;
   const group: GroupPlan = { share, root, levels: null, keptBy };
-  const own = { ...plan.workers[0]!, name: share, groups: [group], isPersistent: keptBy === "session" };
+  const own = {
+    ...plan.workers[0]!,
+    name: share,
+    groups: [group],
+    isPersistent: keptBy === "session",
+    ...traits,
+  };
   return [seen.add(group, [own]), new Worker(own, stage.context)];
 }
 
@@ -266,4 +276,68 @@ async function lateStart(stage: Stage, { plan }: GroupLog): Promise<void> {
   const [log, worker] = addGroup(stage, "late", plan.root, "operator");
   await seek(stage, log);
   await startWorker(stage, worker);
+}
+
+/** One of two workers hangs. It is disconnected after the group's timeout, and the other finishes its messages. */
+async function hungWorker(stage: Stage): Promise<void> {
+  const { world, context } = stage;
+  const chance = world.chance.stream("hung worker");
+  const group: GroupPlan = {
+    share: "hanging",
+    root: "hanging",
+    levels: chance.pick([null, 0]),
+    keptBy: "operator",
+  };
+  // At QoS 2, the messages could not go to the other worker.
+  const traits = { ...context.plan.workers[0]!, groups: [group], qos: 1, style: "serial" } as const;
+  const plans = ["hung", "healthy"].map((name) => ({ ...traits, name }));
+  const log = context.seen.add(group, plans);
+  const [hung, healthy] = plans.map((plan) => new Worker(plan, context)) as [Worker, Worker];
+  if (group.levels !== null)
+    await stage.command("set the order", () => ({
+      kind: "set-share",
+      name: group.share,
+      order: "topic",
+      levels: 0,
+    }));
+  await stage.command("set the timeout", () => ({ ...putGroup(group, null), timeoutMs: TIMEOUT_MS }));
+  for (const worker of [hung, healthy]) await startWorker(stage, worker);
+  const connections = [hung.connection!, healthy.connection!];
+  Object.assign(hung, { isStuck: true, awayUntilMs: FOREVER });
+  const begunMs = world.nowMs;
+  const readings = await stage.publish(stage.topicsOf(log), chance.pick([4, MANY]));
+  await finishes(stage, log, readings, "beside a worker that hangs");
+  const [hungMs = 0, healthyMs] = connections.map(({ endedMs }) => endedMs - begunMs);
+  // Log time may run a little faster than the simulation's.
+  world.check(
+    hungMs > 0.8 * TIMEOUT_MS && healthyMs === FOREVER,
+    () => `groups, timeout: ${nameOf(group)} disconnects its workers after ${hungMs} and ${healthyMs} ms`,
+  );
+  Object.assign(hung, { isStuck: false, awayUntilMs: 0 });
+}
+
+/** A worker does one job, acknowledges it, and sends DISCONNECT. None of the other jobs becomes a dead letter. */
+async function oneJobAtATime(stage: Stage): Promise<void> {
+  const [log, worker] = addGroup(stage, "cron", "cron", "session", {
+    style: "serial",
+    workMs: 40,
+    restartMs: 300,
+  });
+  await startWorker(stage, worker);
+  worker.leavesAfterJob = true;
+  const readings = await stage.publish(stage.topicsOf(log), 12);
+  await finishes(stage, log, readings, "with a worker that leaves properly");
+  checkInnocent(stage, log, readings, "with a worker that leaves properly");
+  worker.leavesAfterJob = false;
+}
+
+/** Readings with QoS 0 wait for the first worker of a group that an operator has created, even past their retention. */
+async function qos0Backlog(stage: Stage): Promise<void> {
+  const [log, worker] = addGroup(stage, "collecting", "collecting", "operator");
+  await stage.command(`create ${nameOf(log.plan)}`, () => putGroup(log.plan, null));
+  const count = stage.world.chance.stream("QoS 0 backlog").pick([3, MANY]);
+  const readings = await stage.publish(stage.topicsOf(log), count, { qos: 0 });
+  await stage.sleep(2_000);
+  await startWorker(stage, worker);
+  await finishes(stage, log, readings, "QoS 0");
 }

@@ -104,10 +104,10 @@ export class Stage {
   }
 
   /** Publishes a reading to each of the topics in turn, and returns those that were acknowledged. */
-  async publish(topics: readonly string[], count: number): Promise<Reading[]> {
+  async publish(topics: readonly string[], count: number, traits: Partial<Reading> = {}): Promise<Reading[]> {
     const readings: Reading[] = [];
     for (let at = 0; at < count; at += 1) {
-      readings.push(this.devices.publish(topics[at % topics.length]!));
+      readings.push(this.devices.publish(topics[at % topics.length]!, traits));
       if (at % 4 === 3) await this.sleep(10);
     }
     await this.world.runUntil(this.world.nowMs + ACKNOWLEDGED_MS, () => readings.every(isAcknowledged));

@@ -37,6 +37,8 @@ export class Worker {
   isFailing = false;
   /** Whether the worker stays connected, but processes nothing. */
   isStuck = false;
+  /** Whether the worker sends DISCONNECT after each job, like one that cron starts. */
+  leavesAfterJob = false;
   /** The worker does not connect before this time. */
   awayUntilMs = 0;
   readonly #context: Context;
@@ -318,8 +320,16 @@ export class Worker {
       const done = inbox.splice(next, style === "batches" ? inbox.length : 1);
       if (done.some(([delivery]) => this.#crashes(delivery))) return;
       for (const [delivery, messageId] of done) this.#respond(link, delivery, messageId);
-      this.#work(link);
+      if (this.leavesAfterJob) this.#disconnect(link);
+      else this.#work(link);
     });
+  }
+
+  #disconnect({ mqtt }: Link): void {
+    mqtt.send({ cmd: "disconnect", reasonCode: 0 });
+    mqtt.end(true);
+    this.#ended("has done its job");
+    this.awayUntilMs = this.#context.setting.world.nowMs + this.plan.restartMs;
   }
 
   /** Crashes if the message makes it, and returns whether it did. */

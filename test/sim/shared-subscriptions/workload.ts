@@ -2,7 +2,7 @@ import type { Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
 import type { Chance } from "../world/chance.ts";
 import { Administrator, CREATE_USERS } from "./administrator.ts";
-import { putGroup, steerLetters } from "./commands.ts";
+import { putGroup, steerLetters, TIMEOUT_MS } from "./commands.ts";
 import { type GroupLog, Observations } from "./observations.ts";
 import { linked, nameOf, planOf } from "./plan.ts";
 import { SCENARIO_STEPS } from "./scenarios.ts";
@@ -38,7 +38,7 @@ export class GroupWorkload {
   async finish(): Promise<void> {
     const stage = this.#stage;
     const { plan, seen } = stage.context;
-    for (const worker of stage.workers) worker.isFailing = false;
+    for (const worker of stage.workers) Object.assign(worker, { isFailing: false, isStuck: false });
     await stage.until(() => (this.#hasBegun ? null : "liveness: the groups cannot be set up"));
     await this.#finishesWhatIsReadable();
     await stage.until(() => {
@@ -128,22 +128,27 @@ export class GroupWorkload {
     });
   }
 
-  /** Now and then makes all workers or one of them fail for a while, or takes them offline. */
+  /** Now and then makes all workers or one of them fail for a while, takes them offline, or lets one hang. */
   #trouble(): void {
     const { world, workers, context } = this.#stage;
     const chance = this.#chance;
     world.after(chance.around(700), () => {
-      const trouble = chance.pick(["outages", "broken worker", "absences"] as const);
+      const trouble = chance.pick(["outages", "broken worker", "absences", "hangs"] as const);
       if (world.isCalm) return;
       if (!context.plan.troubles.includes(trouble)) return this.#trouble();
-      const ms = chance.between(300, 3_000);
-      const hit = trouble === "broken worker" ? [chance.pick(workers)] : [...workers];
+      const ms = chance.between(300, 3_000) + (trouble === "hangs" ? TIMEOUT_MS / 2 : 0);
+      const hit = trouble === "broken worker" || trouble === "hangs" ? [chance.pick(workers)] : [...workers];
       world.tell("world", `${trouble} for ${Math.round(ms)} ms`);
       for (const worker of hit)
         if (trouble === "absences") worker.leave("goes offline", ms);
+        else if (trouble === "hangs") worker.isStuck = true;
         else worker.isFailing = true;
+      // A cluster that has not adopted the version with timeouts refuses this.
+      for (const { plan } of trouble === "hangs" ? this.#stage.logs : [])
+        if (plan.keptBy === "operator")
+          context.door()?.submit({ ...putGroup(plan, null), timeoutMs: TIMEOUT_MS }, () => undefined);
       world.after(ms, () => {
-        for (const worker of hit) worker.isFailing = false;
+        for (const worker of hit) Object.assign(worker, { isFailing: false, isStuck: false });
         this.#trouble();
       });
     });

@@ -156,3 +156,25 @@ it("five groups are named for each kind, and the others are counted", () => {
   expect(problems.at(-1)?.cause).toContain("The same goes for 2 more groups");
   expect(problems[0]?.remedy.split("`")).toHaveLength(5);
 });
+
+it("a worker that holds up messages beside an idle one is named after a minute, in place of the advice to add workers", () => {
+  const world = new Watched();
+  world.apply({ kind: "set-share", name: GROUP.share, order: "topic", levels: 0 });
+  world.connect("a", { window: 1 });
+  world.publish(many("x"));
+  world.connect("b");
+  world.wait(59_000);
+  expect(world.kinds()).toEqual(["slow_share"]);
+  world.wait(1_000);
+  expect(world.problems()).toMatchObject([
+    { kind: "share_worker_stalled", cause: expect.stringContaining("the worker a holds 1 message") },
+  ]);
+});
+
+it("a worker with one long job, which holds up nothing, is no problem", () => {
+  const world = new Watched();
+  for (const worker of ["a", "b"]) world.connect(worker);
+  world.publish(["x"]);
+  world.wait(600_000);
+  expect(world.kinds()).toEqual([]);
+});

@@ -139,7 +139,7 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))("seed %i", async (seed
 
   expect([...run.processed, ...world.letters].sort()).toEqual([...run.published].sort());
   expect([...world.letters].sort()).toEqual([...run.poison, ...run.refused].sort());
-  expect(Object.values(world.group.outcomes.dropped)).toEqual([0, 0, 0, 0]);
+  expect(Object.values(world.group.outcomes.dropped)).toEqual([0, 0, 0, 0, 0]);
   expect([
     world.group.waiting,
     world.group.stored.bookmarks.size,

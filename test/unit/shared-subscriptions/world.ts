@@ -38,9 +38,9 @@ export class World {
   #published = 0;
   #trimmedThrough = 0;
 
-  constructor(options: MachineOptions = {}, levels: number | null = null) {
-    this.steady = withUsers(options, WORKERS);
-    this.restarting = withUsers(options, WORKERS);
+  constructor(options: MachineOptions = {}, levels: number | null = null, clusterVersion?: number) {
+    this.steady = withUsers(options, WORKERS, clusterVersion);
+    this.restarting = withUsers(options, WORKERS, clusterVersion);
     if (levels !== null) this.apply({ kind: "set-share", name: GROUP.share, order: "topic", levels });
   }
 

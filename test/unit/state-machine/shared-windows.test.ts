@@ -60,8 +60,8 @@ test("a progress report that includes a shared subscription member's capacity ma
 
 test("the record of a member with a reported capacity has format version 6, and loads back even if it holds no messages", () => {
   const writer = new ByteWriter(16);
-  encodeMember(writer, { window: 20, trial: NO_TRIAL, items: [] });
+  encodeMember(writer, { window: 20, trial: NO_TRIAL, silentSinceMs: 0, items: [] });
   const bytes = writer.take();
   expect([...bytes]).toEqual([6, 20, 0]);
-  expect(decodeMember(bytes, 1)).toEqual({ window: 20, trial: NO_TRIAL, items: [] });
+  expect(decodeMember(bytes, 1)).toEqual({ window: 20, trial: NO_TRIAL, silentSinceMs: 0, items: [] });
 });
