@@ -46,6 +46,10 @@ export class Fleet {
     return this.#node.dataDir;
   }
 
+  get mqttPort(): number {
+    return this.#node.mqttPort;
+  }
+
   /** Returns the body of an administrator's GET request. */
   async get(path: string): Promise<string> {
     const authorization = `Basic ${btoa(`admin:${this.#rootPassword}`)}`;
