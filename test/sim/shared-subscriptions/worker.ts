@@ -14,6 +14,7 @@ const NEVER_EXPIRES = 0xffff_ffff;
 const FAILURE = 0x80;
 /** The time between two batches of a worker that acknowledges in batches. */
 const BATCH_MS = 1_200;
+const SHUTDOWN_MS = 200;
 
 /** The state of one connection. */
 interface Link {
@@ -325,11 +326,17 @@ export class Worker {
     });
   }
 
-  #disconnect({ mqtt }: Link): void {
-    mqtt.send({ cmd: "disconnect", reasonCode: 0 });
-    mqtt.end(true);
-    this.#ended("has done its job");
-    this.awayUntilMs = this.#context.setting.world.nowMs + this.plan.restartMs;
+  /** Shuts down, which takes long enough for the next message to arrive. The worker does not start it. */
+  #disconnect(link: Link): void {
+    const { world } = this.#context.setting;
+    link.isWorking = true;
+    world.after(SHUTDOWN_MS, () => {
+      if (this.#link !== link) return;
+      link.mqtt.send({ cmd: "disconnect", reasonCode: 0 });
+      link.mqtt.end(true);
+      this.#ended("has done its job");
+      this.awayUntilMs = world.nowMs + this.plan.restartMs;
+    });
   }
 
   /** Crashes if the message makes it, and returns whether it did. */
