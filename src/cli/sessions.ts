@@ -97,7 +97,8 @@ async function show(base: URL, [id = ""]: readonly string[], given: SessionOptio
 }
 
 async function remove(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
-  await confirmRemovals(given, () => countRemovals(base, { session: id }));
+  // An empty id is refused by the request below.
+  if (id !== "") await confirmRemovals(given, () => countRemovals(base, { session: id }));
   await askAbout(base, id, "DELETE");
   await print(`forgot ${oneLine(id)}\n`);
 }

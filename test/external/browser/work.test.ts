@@ -175,7 +175,6 @@ it("forgetting a group's last worker, and a seek, ask with the number of waiting
   await page.goto(`${homeOf(open)}/#/clients?client=reader`);
   await page.getByRole("button", { name: /^Forget/ }).click();
   await shows(dialog, `This will skip 16 waiting messages and end the group ${group}.`);
-  await page.screenshot({ path: "/tmp/shares-shot1.png" });
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await visit();
   await page.getByRole("link", { name: group }).click();
@@ -184,11 +183,9 @@ it("forgetting a group's last worker, and a seek, ask with the number of waiting
   await page.getByLabel("Continue at").fill("latest");
   await dialog.getByRole("button", { name: "Seek" }).click();
   await shows(dialog, "This will skip 16 waiting messages. Nothing was changed yet.");
-  await page.screenshot({ path: "/tmp/shares-shot2.png" });
   await page.getByLabel("Go ahead all the same").check();
   await dialog.getByRole("button", { name: "Seek" }).click();
   await shows(main(), "skipped by a seek: 16");
-  await page.screenshot({ path: "/tmp/shares-shot3.png" });
   expect(said).toEqual([]);
 });
 

@@ -64,7 +64,7 @@ it.each([
   ["'ingest/x/#' --order topic", /is not a share name.*give ingest$/],
   ["'$share/' --order topic", /is not a share name/],
   [`${"n".repeat(257)} --order topic`, /1 to 256 bytes/],
-  ["ingest", /needs --order topic, --order none or --worker/],
+  ["ingest", /needs --order topic, --order none, --worker USER or --timeout/],
   ["ingest --order none --levels 2", /only with --order topic/],
   ["ingest --levels 0", /--levels/],
 ])("share set %s is refused with the remedy", async (args, message) => {

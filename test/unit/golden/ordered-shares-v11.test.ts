@@ -22,7 +22,7 @@ it("a shared subscription's counts of dropped messages are read", () => {
   const state = Machine.load(
     records.map(([key, value]) => ({ key, value: key === "g/00000001" ? counted : value })),
   );
-  const dropped = { backlogFull: 1, noWorker: 2, workerLeft: 3, undeliverable: 4 };
+  const dropped = { backlogFull: 1, noWorker: 2, workerLeft: 3, undeliverable: 4, skipped: 0 };
   expect([...state.shares.byNumber.values()][0]?.outcomes.dropped).toEqual(dropped);
 });
 

@@ -39,7 +39,13 @@ it("a consumer's unconfirmed deliveries are read", () => {
 
 it("a shared subscription's counts of dropped messages are read, and so is the history after them", () => {
   const [share] = load().shares.byNumber.values();
-  expect(share?.outcomes.dropped).toEqual({ backlogFull: 1, noWorker: 2, workerLeft: 3, undeliverable: 4 });
+  expect(share?.outcomes.dropped).toEqual({
+    backlogFull: 1,
+    noWorker: 2,
+    workerLeft: 3,
+    undeliverable: 4,
+    skipped: 0,
+  });
   expect(share?.outcomes.history.since).toBe(9);
   expect(share?.outcomes.history.drops).toEqual([
     { ...dropAt(13, "rejected", true, START_MS), after: 9, messages: 4 },

@@ -124,7 +124,7 @@ it.each([0, 1])(
     expect(world.held("a")).toEqual(wanted.slice(0, 3));
     wanted.push(...world.publish(topics(2, 1)));
     expect(await drain(world, "a")).toEqual(wanted);
-    expect([world.group.waiting, Object.values(world.group.outcomes.dropped)]).toEqual([0, [0, 0, 0, 0]]);
+    expect([world.group.waiting, Object.values(world.group.outcomes.dropped)]).toEqual([0, [0, 0, 0, 0, 0]]);
   },
 );
 

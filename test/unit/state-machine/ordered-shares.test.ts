@@ -250,7 +250,7 @@ it("drops are counted by cause, beyond what the list of drops keeps, and survive
   group.apply(close(...group.at("exact")));
   group.apply(reading("devices/1", 0));
   group.restart();
-  const dropped = { backlogFull: 500, noWorker: 1, workerLeft: 2, undeliverable: 1 };
+  const dropped = { backlogFull: 500, noWorker: 1, workerLeft: 2, undeliverable: 1, skipped: 0 };
   for (const { machine } of [group.steady, group.restarting])
     expect([...machine.shares.byNumber.values()][0]?.outcomes.dropped).toEqual(dropped);
 });
