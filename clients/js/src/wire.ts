@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 918da3804b26521700c9e5282491dad3da34ead67a298f77929cdd08b28e7543
+ * Hash of the schemas and these types: de850ba1efd64b220aed821da9b8c51476a553e0231cbb7f14c723a5ed9397dc
  */
 export interface components {
     schemas: {
