@@ -31,6 +31,7 @@ it("the metrics report current sessions and shared messages, and count wills and
     'jangada_shared_messages_dropped_total{reason="no_room"} 2',
     'jangada_shared_messages_dropped_total{reason="ended"} 0',
     'jangada_shared_messages_dropped_total{reason="unheard"} 1',
+    'jangada_shared_messages_dropped_total{reason="skipped"} 0',
   ];
   expect(await lines()).toEqual(expected);
   expect(await lines()).toEqual(expected);
