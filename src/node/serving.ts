@@ -92,6 +92,7 @@ export interface Serving {
   readonly submitter: Submitter;
   readonly admission: AdmissionControl;
   readonly evictor: TopicEvictor;
+  readonly ledger: Ledger;
   readonly fullSignal: FullSignal;
   readonly memory: MemoryWatch;
   readonly diskQuotas: DiskQuotas;
@@ -180,6 +181,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     ...parts,
     broker,
     evictor,
+    ledger,
     contact,
     consumers,
     shares,

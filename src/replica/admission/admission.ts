@@ -4,6 +4,7 @@
  * same result on every member.
  */
 import type { Identity } from "../../base/access/model.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { Command } from "../../state-machine/command.ts";
 import type { Failed } from "../../state-machine/effects.ts";
 import { Needs } from "../../state-machine/needs.ts";
@@ -12,6 +13,7 @@ import { checkCountQuotas, checkStateLimits, checkTopicLimit } from "./count-che
 import { checkDiskQuota, checkDiskSpace } from "./disk-checks.ts";
 import { Reservation } from "./ledger.ts";
 import { checkClientMemory, checkSpareMemory, checkStateMemory } from "./memory-checks.ts";
+import type { Shortage } from "./pending-evictions.ts";
 import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.ts";
 
 /**
@@ -38,7 +40,7 @@ const INTERNAL_CHECKS: readonly Check[] = CHECKS.slice(CHECKS.indexOf(checkAvail
 const OPTIONAL_TOPIC_CHECKS: readonly Check[] = [checkSpareMemory, checkTopicLimit, checkCountQuotas];
 const NO_NEEDS = new Needs();
 /**
- * How often idle topics are evicted for one command. It may exceed several limits, and a quota grows by less
+ * How often idle topics are chosen for one command. It may exceed several limits, and a quota grows by less
  * than what other users lose.
  */
 const EVICTIONS_MAX = 8;
@@ -57,7 +59,8 @@ export class AdmissionControl {
    */
   reserve(command: Command, identity?: Identity): Reservation | Failed {
     const candidate = this.#candidate(command, identity);
-    const result = this.#run(CHECKS, candidate);
+    const result = this.#runEvicting(CHECKS, candidate);
+    this.#claimEviction(candidate, result.kind !== "failed");
     if (result.kind !== "failed") return result;
     if (result.code === "disk_full") this.#resources.fullSignal.refused(candidate);
     if (result.code === "memory_full" && candidate.fullMember !== undefined)
@@ -82,14 +85,15 @@ export class AdmissionControl {
 
   /**
    * Returns whether memory, the topic limit and the user's quotas leave room to create `topic`. It is for
-   * topics that the node can do without, such as one that announces that a client has connected.
+   * topics that the node can do without, such as one that announces that a client has connected. An eviction
+   * for it depends on the command that is checked next.
    */
   allowsTopic(topic: string, identity: Identity | undefined): boolean {
     const candidate = this.#candidate(
       { kind: "create-topic", topic, retention: {}, ifMissing: true },
       identity,
     );
-    return this.#run(OPTIONAL_TOPIC_CHECKS, candidate).kind !== "failed";
+    return this.#runEvicting(OPTIONAL_TOPIC_CHECKS, candidate).kind !== "failed";
   }
 
   #candidate(command: Command, identity: Identity | undefined): Candidate {
@@ -100,18 +104,40 @@ export class AdmissionControl {
     return { command, identity, user, needs, reservation };
   }
 
-  #run(checks: readonly Check[], candidate: Candidate, evictions = 0): Reservation | Failed {
-    for (const check of checks) {
-      const failure = check(candidate, this.#resources);
-      if (failure === null) continue;
-      const { shortage } = candidate;
-      if (shortage === undefined || evictions === EVICTIONS_MAX) return failure;
-      const outcome = this.#resources.evictor?.makeRoom(shortage) ?? false;
-      if (outcome !== true) return outcome || failure;
-      // The eviction precedes the command in the log, so the checks already count its topics as gone.
+  /** Runs the checks, and chooses idle topics to evict if the command passes all of them without those. */
+  #runEvicting(checks: readonly Check[], candidate: Candidate): Reservation | Failed {
+    const { evictor, machine } = this.#resources;
+    let result = this.#run(checks, candidate);
+    if (candidate.shortage === undefined) return result;
+    let evictions = 0;
+    const recheck = (): Shortage | boolean => {
       candidate.shortage = undefined;
       candidate.fullMember = undefined;
-      return this.#run(checks, candidate, evictions + 1);
+      result = this.#run(checks, candidate);
+      return result.kind !== "failed" || (++evictions < EVICTIONS_MAX && (candidate.shortage ?? false));
+    };
+    const written = candidate.needs.writes.map(({ topic }) => topic);
+    const created = written.filter((name) => machine().topics.byName(name) === undefined);
+    evictor?.makeRoom(candidate.shortage, recheck, created.length > 0 ? created : written);
+    return result;
+  }
+
+  /** Makes the eviction of the chosen topics wait for the command's result, if the command needs their room. */
+  #claimEviction({ command, needs, reservation }: Candidate, isAdmitted: boolean): void {
+    const { evictor, machine, ledger } = this.#resources;
+    const settle = evictor?.claim();
+    if (!settle) return;
+    const topics = machine().topics.size + ledger.pendingTopics.size + reservation.newTopics.length;
+    if (!isAdmitted || (needs.memory === null && command.kind !== "open-session")) settle(false);
+    // The state machine's own limit cannot be exceeded even briefly, so there the eviction must come first.
+    else if (topics > limits.topicsInStateMax) settle(true);
+    else reservation.settleEviction = settle;
+  }
+
+  #run(checks: readonly Check[], candidate: Candidate): Reservation | Failed {
+    for (const check of checks) {
+      const failure = check(candidate, this.#resources);
+      if (failure !== null) return failure;
     }
     return candidate.reservation;
   }

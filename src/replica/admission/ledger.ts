@@ -3,9 +3,10 @@
  * them yet, so the admission checks for memory, disk space and user quotas add them to the current usage.
  * Otherwise a single burst could far exceed those limits.
  */
+import type { CommandResult } from "../../state-machine/effects.ts";
 import { Holdings } from "../../state-machine/holdings.ts";
 import type { Demand, ResourcePool } from "../../state-machine/needs.ts";
-import { PendingEvictions } from "./pending-evictions.ts";
+import { PendingEvictions, type Settle } from "./pending-evictions.ts";
 import { PendingTopics } from "./pending-topics.ts";
 import { THRESHOLDS } from "./thresholds.ts";
 
@@ -54,11 +55,23 @@ export class Reservation {
   demands: readonly Demand[] = NO_DEMANDS;
   /** The names of the topics that the command will create. */
   newTopics: readonly string[] = NO_TOPICS;
+  /** Set if the command counts on an eviction, which then waits for its result. */
+  settleEviction: Settle | null = null;
   /** This is kept because the command is checked again if the schemas change before its commit. */
   whenInvalid: WhenInvalid = "refuse";
 
   constructor(user: string | null) {
     this.user = user;
+  }
+
+  /** Returns `done`, extended to tell a waiting eviction whether the command has used its room. */
+  settling(done: (result: CommandResult) => void): typeof done {
+    const settle = this.settleEviction;
+    if (settle === null) return done;
+    return (result) => {
+      settle(result.kind !== "failed" && result.kind !== "dead-lettered");
+      done(result);
+    };
   }
 }
 

@@ -14,9 +14,10 @@ const { allowances, largeCommandBytes, inFlightRatio, quotaInFlightRatio, quotaB
   THRESHOLDS.memory;
 
 /** Rejects a new session if this process has no memory for its connection. */
-export function checkClientMemory({ command, user }: Candidate, { memory }: Resources): Failed | null {
-  const detail = command.kind === "open-session" ? memory.lackFor(user) : null;
-  return detail === null ? null : memoryFull(detail);
+export function checkClientMemory(candidate: Candidate, { memory }: Resources): Failed | null {
+  if (candidate.command.kind !== "open-session") return null;
+  candidate.shortage = memory.clientShortage(candidate.user);
+  return candidate.shortage === undefined ? null : memoryFull(memory.clientDetail(candidate.shortage));
 }
 
 /** Fails unless every member has memory for more long-lived state of the user, such as a topic. */

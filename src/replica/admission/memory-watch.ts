@@ -133,15 +133,8 @@ export class MemoryWatch {
    * just added, which its measured usage does not include yet. Idle topics are evicted if that makes room.
    */
   lackFor(user: string, filters = 0): string | null {
-    if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
-    const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
-    if (this.clientBytesOf(user) + moreBytes < userClientsRatioMin * this.#options.limitBytes) return null;
-    const lackingBytes = (): number =>
-      moreBytes - this.quotaLeft(this.uses().slice(0, 1), "connection", user);
-    while (lackingBytes() >= 0)
-      if (!this.#makeRoom({ of: "memory", amount: 1 + lackingBytes(), quotaOf: user }))
-        return this.quotaDetail(user);
-    return null;
+    const shortage = this.#afterEviction(() => this.clientShortage(user, filters));
+    return shortage === undefined ? null : this.clientDetail(shortage);
   }
 
   /**
@@ -149,15 +142,38 @@ export class MemoryWatch {
    * if that makes room.
    */
   get takesClients(): boolean {
+    return this.#afterEviction(() => this.#nodeShortage()) === undefined;
+  }
+
+  /** Returns the memory that the node or the user's quota lacks for another client. It evicts nothing. */
+  clientShortage(user: string, filters = 0): Shortage | undefined {
+    const ofNode = this.#nodeShortage();
+    const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
+    const isSmall = this.clientBytesOf(user) + moreBytes < userClientsRatioMin * this.#options.limitBytes;
+    if (ofNode !== undefined || isSmall) return ofNode;
+    const lackingBytes = moreBytes - this.quotaLeft(this.uses().slice(0, 1), "connection", user);
+    return lackingBytes < 0 ? undefined : { of: "memory", amount: 1 + lackingBytes, quotaOf: user };
+  }
+
+  clientDetail({ quotaOf: user }: Shortage): string {
+    return user === undefined ? NO_MEMORY_FOR_CLIENTS : this.quotaDetail(user);
+  }
+
+  #nodeShortage(): Shortage | undefined {
     const { limitBytes, machine, evicting } = this.#options;
     const stateBytes = chargedBytesOf(machine().size) - (evicting?.all.memory ?? 0);
     const excessBytes =
       stateBytes + this.clientBytes() + this.#listBytes - ALLOWANCES.connection * limitBytes;
-    return excessBytes < 0 || this.hasFewClients || this.#makeRoom({ of: "memory", amount: 1 + excessBytes });
+    return excessBytes < 0 || this.hasFewClients ? undefined : { of: "memory", amount: 1 + excessBytes };
   }
 
-  #makeRoom(shortage: Shortage): boolean {
-    return this.#options.evictor?.makeRoom(shortage) === true;
+  /** Returns the shortage that `find` reports, unless idle topics can end it. Those are then evicted. */
+  #afterEviction(find: () => Shortage | undefined): Shortage | undefined {
+    const { evictor } = this.#options;
+    const shortage = find();
+    if (shortage === undefined || !evictor?.makeRoom(shortage, () => find() ?? true)) return shortage;
+    evictor.claim()?.(true);
+    return undefined;
   }
 
   /**

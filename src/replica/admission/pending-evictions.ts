@@ -1,10 +1,6 @@
-/**
- * Tracks the topics that this process's commands in flight will evict. Those commands are applied before any
- * that it submits later, so the admission checks count the topics as gone.
- */
+/** Tracks the topics that this process has chosen to evict, which the admission checks count as gone. */
 
 import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.ts";
-import type { Failed } from "../../state-machine/effects.ts";
 import { newTopicCost } from "../../state-machine/footprint.ts";
 import type { Topic } from "../../state-machine/machine.ts";
 
@@ -19,13 +15,21 @@ export interface Shortage {
   readonly quotaOf?: string;
 }
 
+/** Reports whether a request that counted on an eviction has succeeded. It must be called exactly once. */
+export type Settle = (hasSucceeded: boolean) => void;
+
 /** Frees topics and memory for a command or a client that would otherwise be rejected. See eviction/. */
 export interface Evictor {
   /**
-   * Submits the eviction of enough idle topics to end a shortage, and returns true. If there are too few, it
-   * evicts none and returns false. Returns the failure if no command can be submitted now.
+   * Chooses idle topics to end a shortage, and any further one that `recheck` then returns, until that tells
+   * whether the request is admitted. If it is not, no topic stays chosen. `names` are the topics that need the room.
    */
-  makeRoom(shortage: Shortage): boolean | Failed;
+  makeRoom(shortage: Shortage, recheck: () => Shortage | boolean, names?: readonly string[]): boolean;
+  /**
+   * Records that a request counts on the chosen topics being evicted, or returns `null` if there are none. They are
+   * evicted as soon as one such request succeeds, and stay if all fail.
+   */
+  claim(): Settle | null;
   /** Returns whether `makeRoom` is likely to succeed, for health reports. It evicts nothing. */
   mayMakeRoom(shortage: Shortage): boolean;
 }
@@ -40,6 +44,10 @@ export class PendingEvictions {
   readonly #byUser = new Map<string, Amounts>();
   readonly #ids = new Set<number>();
 
+  get size(): number {
+    return this.#ids.size;
+  }
+
   has(topicId: number): boolean {
     return this.#ids.has(topicId);
   }
@@ -49,7 +57,7 @@ export class PendingEvictions {
     return this.#byUser.get(user) ?? NOTHING;
   }
 
-  /** Records that a command that evicts the topic was submitted (`sign` is 1), or has ended (-1). */
+  /** Records that the topic was chosen (`sign` is 1), or that its eviction has ended or was cancelled (-1). */
   count({ id, name, user }: Topic, sign: 1 | -1): void {
     if (sign === 1) this.#ids.add(id);
     else this.#ids.delete(id);

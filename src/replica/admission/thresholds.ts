@@ -63,6 +63,7 @@ export const THRESHOLDS = {
     /**
      * From this fraction of the memory limit, the state leaves little room for a burst of commands, and idle
      * topics are evicted to admit one. Below it, the burst itself is too large, and a retry is the remedy.
+     * From the same fraction of any limit, the idle topics are listed in advance.
      */
     crowdedRatio: 0.8,
   },

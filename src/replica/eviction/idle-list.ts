@@ -6,57 +6,39 @@
 
 import type { Clock } from "../../base/runtime/clock.ts";
 import type { Machine, Topic } from "../../state-machine/machine.ts";
-import { findIdleTopics, type IdleTopic, type IdleTopics, isShortLived } from "./eviction-order.ts";
+import type { PendingEvictions } from "../admission/pending-evictions.ts";
+import { branchOf, largeAmong, TOPICS_PER_STEP } from "./branches.ts";
+import { byTurn, findIdleTopics, type IdleQueue, type IdleTopic, type IdleTopics } from "./eviction-order.ts";
 
-/** A search among up to this many topics and sessions is so quick that it is repeated after every log entry. */
-const QUICK_SEARCH_MAX = 2_048;
-/** A search that found too little is followed by a rest of this long per topic or session, about ten times its cost. */
-const REST_MS_PER_ITEM = 0.005;
-/** A list is out of date after this many rests, or after `STALE_MS_MIN` if that is longer. */
-const STALE_RESTS = 10;
-const STALE_MS_MIN = 100;
-/** A list that had at least this share of all topics was worth its search, so the next one needs no rest. */
-const WORTHWHILE_SHARE = 1 / 2_048;
-/**
- * At least this share of the topics is evicted at once, if they are short-lived. Otherwise a flood of new topics
- * would need a command, and a scan of the sessions, for each of them.
- */
-const BATCH_SHARE = 1 / 256;
+/** A list is out of date after this long for each step of its search, which is many times what the search costs. */
+const STALE_MS_PER_STEP = 100;
 
 export interface IdleListOptions {
   readonly machine: () => Machine;
   readonly clock: Clock;
   /** Selects the topics that the list may have. */
   readonly includes: (topic: Topic) => boolean;
-  /** Returns whether a topic is already being evicted. */
-  readonly isLeaving: (topicId: number) => boolean;
+  /** The topics that are already chosen. They stay in the list, because their eviction may be cancelled. */
+  readonly evicting: PendingEvictions;
   readonly isWanted: () => boolean;
   /** Called when a search has left out topics, because the time of their last message is not known. */
   readonly onUndated: () => void;
 }
 
-/** How much the evicted topics must free. */
+/** How much the evicted topics must free, and for which topics. */
 export interface Need {
   readonly amount: number;
-  readonly amountOf: (topic: Topic) => number;
+  readonly amountOf: (name: string) => number;
   /** A number of topics that is certain to free `amount`. */
   readonly countMax: number;
-}
-
-interface Choice {
-  readonly topics: readonly Topic[];
-  readonly areShortLived: boolean;
+  readonly names: readonly string[];
 }
 
 export class IdleList {
   readonly #options: IdleListOptions;
-  #found: IdleTopics = { first: [], hasMore: false, hasUndated: false };
-  #foundAtMs = Number.NEGATIVE_INFINITY;
-  /** The applied index and the next topic id when the search ended. */
-  #foundAtIndex = 0;
-  #foundAtId = 0;
-  /** The index in the list of the first topic that may still be evicted. */
-  #next = 0;
+  #found: IdleTopics | null = null;
+  /** The time, the applied index and the next topic id when the last search ended. */
+  #foundAt = { ms: Number.NEGATIVE_INFINITY, index: 0, id: 0 };
   /** The search that runs in the background. */
   #search: Generator<void, IdleTopics> | null = null;
 
@@ -64,46 +46,47 @@ export class IdleList {
     this.#options = options;
   }
 
-  /** Returns the topics to evict next, or `null` if all idle topics together do not meet the need. */
+  /** The age of the list, as a fraction of the time after which it is out of date. */
+  get staleness(): number {
+    return (this.#options.clock.monotonicMs() - this.#foundAt.ms) / (STALE_MS_PER_STEP * this.#steps);
+  }
+
+  /** Returns the topics to evict next, or `null` if the idle topics that may be evicted do not meet the need. */
   choose(need: Need): readonly Topic[] | null {
-    const { machine, clock } = this.#options;
-    const { topics, sessions, appliedIndex } = machine();
-    const items = topics.size + sessions.size;
-    const restMs = REST_MS_PER_ITEM * items;
-    const ageMs = clock.monotonicMs() - this.#foundAtMs;
-    const isStale = ageMs >= Math.max(STALE_MS_MIN, STALE_RESTS * restMs);
-    const isQuick = items <= QUICK_SEARCH_MAX;
-    const { first, hasMore } = this.#found;
-    const isWorthwhile = hasMore && first.length >= WORTHWHILE_SHARE * items;
-    const choice = this.#fromList(need);
-    // Topics may have become idle since the search, because time has passed or they are new. An old list must
-    // then cause neither a refusal nor the loss of a long history.
-    const unlisted = topics.nextId - this.#foundAtId - (choice === null ? 0 : this.#next);
-    const isUnfit = choice?.areShortLived
-      ? unlisted >= first.length
-      : isStale || unlisted >= WORTHWHILE_SHARE * items || (choice === null && isWorthwhile);
-    if (isUnfit || (isQuick && appliedIndex !== this.#foundAtIndex)) {
+    const { topics, appliedIndex } = this.#options.machine();
+    const queues = this.#queuesFor(need);
+    const choice = this.#take(queues, need);
+    // Topics may have become idle since the search, because they are new or time has passed. An old list must then
+    // cause neither a refusal nor a loss in a branch that they outnumber.
+    const crowding = choice?.crowding ?? 0;
+    const unlisted = (topics.nextId - this.#foundAt.id) / Math.max(this.#steps, crowding);
+    const isUnfit =
+      unlisted >= 1 ||
+      (this.staleness >= 1 && crowding <= largeAmong(topics.size)) ||
+      (choice === null && queues.some(({ hasMore }) => hasMore));
+    // A search of one step is so quick that it is repeated after every log entry.
+    if (isUnfit || (this.#steps === 1 && appliedIndex !== this.#foundAt.index)) {
       this.#searchNow(need.countMax);
-      return this.#fromList(need)?.topics ?? null;
+      return this.#take(this.#queuesFor(need), need)?.topics ?? null;
     }
-    const isRunningOut = choice === null || 2 * this.#next >= first.length;
-    if (!isQuick && isRunningOut && (isWorthwhile || ageMs >= restMs)) void this.refresh(need.countMax);
+    const isRunningOut = queues.some((queue) => queue.hasMore && 2 * queue.next >= queue.topics.length);
+    const isAging = 2 * Math.max(unlisted, this.staleness) >= 1;
+    if (this.#steps > 1 && (isRunningOut || isAging)) void this.refresh(need.countMax);
     return choice?.topics ?? null;
   }
 
   /** Returns whether the idle topics are likely to meet a need. It never waits for a long search. */
   mayMeet(need: Need): boolean {
-    const { topics, sessions } = this.#options.machine();
-    if (topics.size + sessions.size <= QUICK_SEARCH_MAX) return this.choose(need) !== null;
-    return this.#found.hasMore || this.#fromList(need) !== null;
+    if (this.#steps === 1) return this.choose(need) !== null;
+    return this.#found?.short.hasMore === true || this.#take(this.#queuesFor(need), need) !== null;
   }
 
   /** Searches in the background, unless that is already under way. */
-  async refresh(countMin: number): Promise<void> {
+  async refresh(count: number): Promise<void> {
     if (this.#search !== null) return;
     const { machine, clock, isWanted } = this.#options;
     const searched = machine();
-    const search = this.#begin(countMin);
+    const search = this.#begin(count);
     this.#search = search;
     await clock.scheduler.nextTurn();
     while (this.#search === search && machine() === searched && isWanted()) {
@@ -114,54 +97,66 @@ export class IdleList {
     if (this.#search === search) this.#search = null;
   }
 
-  #searchNow(countMin: number): void {
-    const search = this.#begin(countMin);
+  /** What a search costs. */
+  get #steps(): number {
+    const { topics, sessions } = this.#options.machine();
+    return 1 + Math.floor((topics.size + sessions.size) / TOPICS_PER_STEP);
+  }
+
+  #searchNow(count: number): void {
+    const search = this.#begin(count);
     let step = search.next();
     while (!step.done) step = search.next();
     this.#finish(step.value);
   }
 
-  #begin(countMin: number): Generator<void, IdleTopics> {
-    const { machine, clock, includes, isLeaving } = this.#options;
-    return findIdleTopics({
-      machine: machine(),
-      nowMs: clock.nowMs(),
-      includes: (topic) => !isLeaving(topic.id) && includes(topic),
-      countMin,
-    });
+  #begin(count: number): Generator<void, IdleTopics> {
+    const { machine, clock, includes, evicting } = this.#options;
+    const countMin = count + evicting.size;
+    return findIdleTopics({ machine: machine(), nowMs: clock.nowMs(), includes, countMin });
   }
 
   #finish(found: IdleTopics): void {
+    const { machine, clock, onUndated } = this.#options;
     this.#search = null;
     this.#found = found;
-    this.#foundAtMs = this.#options.clock.monotonicMs();
-    this.#foundAtIndex = this.#options.machine().appliedIndex;
-    this.#foundAtId = this.#options.machine().topics.nextId;
-    this.#next = 0;
-    if (found.hasUndated) this.#options.onUndated();
+    this.#foundAt = { ms: clock.monotonicMs(), index: machine().appliedIndex, id: machine().topics.nextId };
+    if (found.hasUndated) onUndated();
   }
 
-  #fromList({ amount, amountOf }: Need): Choice | null {
-    const { machine, isLeaving } = this.#options;
-    const { first } = this.#found;
-    const batchSize = BATCH_SHARE * machine().topics.size;
+  /** Returns the queue of short histories, and those of the long histories in the branches that need the room. */
+  #queuesFor({ names }: Need): readonly IdleQueue[] {
+    if (this.#found === null) return [];
+    const { short, long, prefixes } = this.#found;
+    return [short, ...new Set(names.flatMap((name) => long.get(branchOf(name, prefixes)) ?? []))];
+  }
+
+  /**
+   * Merges the queues until the need is met. A branch loses a small share of its topics at once, because a flood of
+   * new topics would otherwise need a command, and a scan of the sessions, for each of them.
+   */
+  #take(queues: readonly IdleQueue[], { amount, amountOf }: Need) {
+    const { machine, evicting } = this.#options;
+    const cursors = queues.map((queue) => ({ queue, at: queue.next }));
+    const idleAt = ({ queue, at }: (typeof cursors)[number]) => queue.topics[at] as IdleTopic;
     const topics: Topic[] = [];
-    let last: IdleTopic | undefined;
-    let areShortLived = true;
+    let crowding = 0;
     let freed = 0;
-    for (let at = this.#next; at < first.length; at += 1) {
-      const idle = first[at] as IdleTopic;
+    while (freed < amount || topics.length < TOPICS_PER_STEP) {
+      const [cursor] = cursors.filter(idleAt).sort((a, b) => byTurn(idleAt(a), idleAt(b)));
+      if (cursor === undefined) break;
+      const idle = idleAt(cursor);
+      if (freed >= amount && topics.length >= largeAmong(idle.crowding)) break;
       const topic = machine().topics.byId(idle.id);
-      if (topic?.newestPosition !== idle.newestPosition || isLeaving(idle.id)) {
-        if (at === this.#next) this.#next += 1;
-        continue;
+      if (topic?.newestPosition !== idle.newestPosition) {
+        if (cursor.at === cursor.queue.next) cursor.queue.next += 1;
+      } else if (!evicting.has(idle.id)) {
+        topics.push(topic);
+        freed += amountOf(topic.name);
+        crowding = idle.crowding;
       }
-      if (freed >= amount && !(areShortLived && idle.rank === last?.rank && topics.length < batchSize)) break;
-      topics.push(topic);
-      freed += amountOf(topic);
-      areShortLived &&= isShortLived(idle);
-      last = idle;
+      cursor.at += 1;
     }
-    return freed >= amount ? { topics, areShortLived } : null;
+    return freed >= amount ? { topics, crowding } : null;
   }
 }

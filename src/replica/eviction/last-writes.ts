@@ -4,11 +4,10 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { Machine, Topic } from "../../state-machine/machine.ts";
 import type { PageStore } from "../../store/message-store.ts";
-
-const TOPICS_PER_READ = 256;
-const PAGE = { messagesMax: 1_024, bytesMax: 256 * 1024 } as const;
+import { TOPICS_PER_STEP } from "./branches.ts";
 
 export interface LastWritesOptions {
   readonly topics: Machine["topics"];
@@ -29,8 +28,8 @@ export async function readLastWrites({
     if (topic.writtenAtMs === 0 && topic.newestPosition > 0) undated.push(topic);
   });
   undated.sort((a, b) => a.newestPosition - b.newestPosition);
-  for (let at = 0; at < undated.length; at += TOPICS_PER_READ) {
-    let left = undated.slice(at, at + TOPICS_PER_READ);
+  for (let at = 0; at < undated.length; at += TOPICS_PER_STEP) {
+    let left = undated.slice(at, at + TOPICS_PER_STEP);
     while (isWanted()) {
       left = left.filter(({ writtenAtMs, id }) => writtenAtMs === 0 && topics.byId(id) !== undefined);
       const [first] = left;
@@ -40,7 +39,8 @@ export async function readLastWrites({
         topics: { ids: left.map(({ id }) => id) },
         after: first.newestPosition - 1,
         through: left.at(-1)?.newestPosition ?? 0,
-        ...PAGE,
+        messagesMax: limits.catchUpPageMessagesMax,
+        bytesMax: limits.catchUpPageBytesMax,
       });
       const times = new Map(messages.map(({ position, timestampMs }) => [position, timestampMs]));
       // A topic whose last message is gone has no history to lose, and ranks as if it had been used once.

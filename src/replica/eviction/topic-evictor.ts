@@ -2,22 +2,30 @@
  * Evicts idle topics when this process would otherwise reject a command or a client for lack of topics or
  * memory. Every member, edge and worker does so for itself, because only it knows its limits and its clients.
  *
- * The eviction is submitted just before the command that needs the room, which is admitted at once. Nothing is
- * therefore evicted before it has to be, and no publisher can be too fast. If a topic turns out to be protected
- * when the eviction is applied, the limit is exceeded until the next eviction.
+ * The topics are chosen when a command is checked, and count as gone at once, so no publisher can be too fast.
+ * They are evicted only when the command has succeeded. Until then, the limit is exceeded by the commands in
+ * flight. If a topic has come into use meanwhile, it stays, and the next eviction makes up for it.
  */
 
+import { DAY_MS } from "../../../common/units.ts";
 import type { MemoryUse } from "../../base/limits/limits.ts";
 import type { Clock } from "../../base/runtime/clock.ts";
 import { topicPoolOf } from "../../base/topic-names/topic-pool.ts";
 import type { Command } from "../../state-machine/command.ts";
-import type { Failed } from "../../state-machine/effects.ts";
 import { newTopicCost } from "../../state-machine/footprint.ts";
 import type { Machine, Topic } from "../../state-machine/machine.ts";
 import type { PageStore } from "../../store/message-store.ts";
-import type { Evictor, PendingEvictions, Resource, Shortage } from "../admission/pending-evictions.ts";
+import { usedRatioOf } from "../admission/memory-watch.ts";
+import type {
+  Evictor,
+  PendingEvictions,
+  Resource,
+  Settle,
+  Shortage,
+} from "../admission/pending-evictions.ts";
+import { THRESHOLDS } from "../admission/thresholds.ts";
 import type { Done } from "../submitting/batch.ts";
-import { DAY_MS } from "./eviction-order.ts";
+import { TOPICS_PER_STEP } from "./branches.ts";
 import { IdleList, type Need } from "./idle-list.ts";
 import { readLastWrites } from "./last-writes.ts";
 
@@ -36,16 +44,18 @@ export interface TopicEvictorOptions {
   readonly isEnabled: boolean;
 }
 
-/** The maximum number of topics in one command. It is small enough that applying it does not delay publishes. */
-const EVICTED_AT_ONCE_MAX = 2_000;
-/** A limit is near from this share of it, which is below the share at which a user reaches its quota. */
-const NEAR_LIMIT_SHARE = 0.8;
-/** The maximum number of lists of idle topics. There is one for each resource, and for each user at its quota. */
-const LISTS_MAX = 128;
+/** A topic that is to be evicted, unless it gets a message after the one at `newestPosition`. */
+interface Chosen {
+  readonly topic: Topic;
+  readonly newestPosition: number;
+}
 
 export class TopicEvictor implements Evictor {
   readonly #options: TopicEvictorOptions;
   readonly #lists = new Map<string, IdleList>();
+  /** The topics whose eviction waits for a request to succeed, and the number of such requests in flight. */
+  readonly #chosen: Chosen[] = [];
+  #claims = 0;
   #dating: Promise<void> | null = null;
   #isStopped = false;
 
@@ -53,35 +63,55 @@ export class TopicEvictor implements Evictor {
     this.#options = options;
   }
 
-  makeRoom(shortage: Shortage): boolean | Failed {
-    if (!this.#options.isEnabled) return false;
-    let topics = this.#choose(shortage);
-    if (topics !== null && this.#options.machine().evictableAmong(topics).length < topics.length) {
-      // A topic has become protected since it was listed, so new lists are made from the present state.
-      this.#lists.clear();
-      topics = this.#choose(shortage);
+  makeRoom(shortage: Shortage, recheck: () => Shortage | boolean, names: readonly string[] = []): boolean {
+    const { machine, evicting, isEnabled } = this.#options;
+    const chosenBefore = this.#chosen.length;
+    let outcome: Shortage | boolean = isEnabled && shortage;
+    while (typeof outcome !== "boolean") {
+      let topics = this.#choose(outcome, names);
+      if (topics !== null && machine().evictableAmong(topics).length < topics.length) {
+        // A topic has become protected since it was listed, so new lists are made from the present state.
+        this.#lists.clear();
+        topics = this.#choose(outcome, names);
+      }
+      for (const topic of topics ?? []) {
+        evicting.count(topic, 1);
+        this.#chosen.push({ topic, newestPosition: topic.newestPosition });
+      }
+      outcome = topics !== null && recheck();
     }
-    return topics !== null && (this.#evict(topics) ?? true);
+    if (!outcome) this.#release(this.#chosen.splice(chosenBefore));
+    return outcome;
+  }
+
+  claim(): Settle | null {
+    if (this.#chosen.length === 0) return null;
+    this.#claims += 1;
+    return (hasSucceeded) => {
+      this.#claims -= 1;
+      if (hasSucceeded) this.#evict();
+      else if (this.#claims === 0) this.#release(this.#chosen.splice(0));
+    };
   }
 
   mayMakeRoom(shortage: Shortage): boolean {
-    return this.#options.isEnabled && this.#listOf(shortage.of).mayMeet(needOf(shortage));
+    return this.#options.isEnabled && this.#listOf(shortage.of).mayMeet(needOf(shortage, []));
   }
 
   /** Near a limit, lists the idle topics in the background, so that the first eviction need not search. */
   async prepare(): Promise<void> {
     const near = this.#nearLimits();
     if (near.length > 0) await this.#date();
-    for (const { of: resource } of near) await this.#listOf(resource).refresh(1);
+    for (const resource of near) await this.#listOf(resource).refresh(1);
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
-  #choose(shortage: Shortage): readonly Topic[] | null {
+  #choose(shortage: Shortage, names: readonly string[]): readonly Topic[] | null {
     const { of: resource, quotaOf: user } = shortage;
-    const need = needOf(shortage);
+    const need = needOf(shortage, names);
     const topics = this.#listOf(resource).choose(need);
     if (topics === null || user === undefined) return topics;
     const yields = (topic: Topic): boolean => this.#yieldsTo(user, resource, topic);
@@ -107,51 +137,38 @@ export class TopicEvictor implements Evictor {
   #list(key: string, includes: (topic: Topic) => boolean): IdleList {
     const known = this.#lists.get(key);
     if (known !== undefined) return known;
-    const { machine, clock, evicting } = this.#options;
+    // There is a list for each user that has reached its quota, so the unused ones must not accumulate.
+    for (const [other, { staleness }] of this.#lists) if (staleness >= 1) this.#lists.delete(other);
     const list = new IdleList({
-      machine,
-      clock,
+      ...this.#options,
       includes,
-      isLeaving: (id) => evicting.has(id),
       isWanted: () => !this.#isStopped,
       onUndated: () => void this.#date(),
     });
-    if (this.#lists.size === LISTS_MAX) this.#lists.clear();
     this.#lists.set(key, list);
     return list;
   }
 
-  /** Submits the eviction of `topics`. Returns the failure if that is rejected at once. */
-  #evict(topics: readonly Topic[]): Failed | null {
-    const { evicting, submit } = this.#options;
-    let failure: Failed | null = null;
-    for (let at = 0; at < topics.length && failure === null; at += EVICTED_AT_ONCE_MAX) {
-      const part = topics.slice(at, at + EVICTED_AT_ONCE_MAX);
-      for (const topic of part) evicting.count(topic, 1);
-      let isInFlight = false;
-      const named = part.map(({ id, newestPosition }) => ({ id, newestPosition }));
-      submit({ kind: "evict-topics", topics: named }, (result) => {
-        for (const topic of part) evicting.count(topic, -1);
-        if (result.kind !== "failed") return;
-        failure = result;
-        // The lists may have passed over these topics in the meantime, but they are still the first to go.
-        if (isInFlight) this.#lists.clear();
-      });
-      isInFlight = true;
+  #evict(): void {
+    while (this.#chosen.length > 0) {
+      const part = this.#chosen.splice(0, TOPICS_PER_STEP);
+      const topics = part.map(({ topic, newestPosition }) => ({ id: topic.id, newestPosition }));
+      this.#options.submit({ kind: "evict-topics", topics }, () => this.#release(part));
     }
-    return failure;
   }
 
-  /** Returns by how much each resource is beyond the point from which its limit is near. */
-  #nearLimits(): Shortage[] {
+  #release(chosen: readonly Chosen[]): void {
+    for (const { topic } of chosen) this.#options.evicting.count(topic, -1);
+  }
+
+  #nearLimits(): Resource[] {
     const { machine, topicsMax, memoryUses, isEnabled } = this.#options;
-    if (!isEnabled) return [];
-    const ofPools = (["topics", "systemTopics"] as const).map((pool) => ({
-      of: pool,
-      amount: machine().topics.countIn(pool) - NEAR_LIMIT_SHARE * topicsMax,
-    }));
-    const bytes = Math.max(...memoryUses().map((use) => use.usedBytes - NEAR_LIMIT_SHARE * use.limitBytes));
-    return [...ofPools, { of: "memory" as const, amount: bytes }].filter(({ amount }) => amount > 0);
+    const usedRatio = (resource: Resource): number =>
+      resource === "memory"
+        ? Math.max(...memoryUses().map(usedRatioOf))
+        : machine().topics.countIn(resource) / topicsMax;
+    const resources: Resource[] = isEnabled ? ["topics", "systemTopics", "memory"] : [];
+    return resources.filter((resource) => usedRatio(resource) > THRESHOLDS.memory.crowdedRatio);
   }
 
   #date(): Promise<void> {
@@ -177,8 +194,7 @@ function frees({ name }: Topic, resource: Resource): boolean {
   return resource === "memory" || topicPoolOf(name) === resource;
 }
 
-function needOf({ of: resource, amount }: Shortage): Need {
-  return resource === "memory"
-    ? { amount, amountOf: ({ name }) => newTopicCost(name), countMax: Math.ceil(amount / newTopicCost("")) }
-    : { amount, amountOf: () => 1, countMax: Math.ceil(amount) };
+function needOf({ of: resource, amount }: Shortage, names: readonly string[]): Need {
+  const amountOf = (name: string): number => (resource === "memory" ? newTopicCost(name) : 1);
+  return { amount, amountOf, countMax: Math.ceil(amount / amountOf("")), names };
 }

@@ -118,7 +118,7 @@ export class Submitter {
     if (this.#waiting.length === 0) this.#begin();
     const before = this.#encoder.bytes;
     const after = this.#encoder.add(command);
-    this.#waiting.push(done);
+    this.#waiting.push(reservation.settling(done));
     this.#reservations.push(reservation);
     reservation.bytes = after - before;
     reservation.work = workOf(reservation.bytes + causedBytes, messagesIn(command));

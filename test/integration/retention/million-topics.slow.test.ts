@@ -1,31 +1,40 @@
 /**
- * A node with 256 MiB and default settings takes a million topics that are each used once. As root on Linux, a
- * cgroup enforces the memory. Elsewhere, the node gets only the heap that it would have in that cgroup.
+ * A node with 256 MiB and default settings takes a million topics that are each used once, and then 40 days of
+ * orders. As root on Linux, a cgroup enforces the memory. Elsewhere, the node gets only the heap that it would have
+ * in that cgroup. The days pass with libfaketime.
  */
 import { type EventEmitter, once } from "node:events";
+import { join } from "node:path";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { hasMemoryGroups, MemoryGroups } from "../../../load/campaigns/harness/memory-groups.ts";
 import { metricOf } from "../../../load/lib/http-client.ts";
 import { type Server, startServer } from "../../../load/lib/server.ts";
+import { ShiftedClock } from "../../../load/lib/shifted-clock.ts";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { eventually } from "../../support/eventually.ts";
 import { basicAuth, sendJson, urlOf } from "../../support/http-calls.ts";
 import { connectMqttJs } from "../../support/mqtt-js.ts";
 
 const TOPICS = 1_000_000;
+const ORDER_DAYS = 40;
+const ORDERS_PER_DAY = 5_000;
+/** An order gets a message on its first day, and on this many further days. */
+const UPDATE_DAYS = 3;
+const METER_DAYS = 30;
 const WINDOW = 5_000;
 const PASSWORD = "correct horse battery";
 const SMALL_HEAP = ["--max-old-space-size=146", "--max-semi-space-size=2"];
 
 /** Publishes once to each of the numbered topics, as fast as the node acknowledges. Rejects at the first refusal. */
-async function flood(client: MqttClient, from: number, to: number): Promise<void> {
+async function flood(client: MqttClient, prefix: string, from: number, to: number): Promise<void> {
   let next = from;
   const done = new AbortController();
   const lost = once(client as unknown as EventEmitter, "close", done).then(() => {
     throw new Error("disconnected");
   });
   const senders = Array.from({ length: WINDOW }, async () => {
-    while (next < to) await client.publishAsync(`jobs/${next++}/progress`, '{"done":100}', { qos: 1 });
+    while (next < to) await client.publishAsync(`${prefix}/${next++}/status`, '{"done":100}', { qos: 1 });
   });
   await Promise.race([Promise.all(senders), lost]).finally(() => done.abort());
 }
@@ -34,14 +43,18 @@ it.each([
   ["without users", false],
   ["with users", true],
 ])(
-  "%s, a million topics that are used once are all accepted, and a thermometer and a meter lose nothing",
+  "%s, a million jobs and 200,000 orders cause no refusal and no loss to a thermometer or a meter",
   { timeout: 1_200_000 },
   async (_, hasUsers) => {
-    const dataDir = temporaryDirectory("million");
+    const directory = temporaryDirectory("million");
+    const dataDir = join(directory, "data");
+    const clock = new ShiftedClock(directory);
     const groups = hasMemoryGroups() ? new MemoryGroups() : null;
-    const limit = groups === null ? { nodeArgs: SMALL_HEAP } : { launcher: groups.add(256) };
+    const inGroup = groups?.add(256) ?? [];
+    const nodeArgs = groups === null ? SMALL_HEAP : [];
     const lines: string[] = [];
-    const start = (): Promise<Server> => startServer({ dataDir, ...limit, onLine: (it) => lines.push(it) });
+    const start = (launcher: readonly string[] = []): Promise<Server> =>
+      startServer({ dataDir, nodeArgs, launcher: [...inGroup, ...launcher], onLine: (it) => lines.push(it) });
     let node = await start();
     let peakMib = 0;
     const watch = setInterval(() => {
@@ -51,7 +64,7 @@ it.each([
       clearInterval(watch);
       await node.child.stop("SIGKILL");
       await groups?.close();
-      await removeDirectory(dataDir);
+      await removeDirectory(directory);
     });
     const admin = hasUsers ? basicAuth("root", PASSWORD) : {};
     const ask = async (line: string, body?: unknown) =>
@@ -77,22 +90,23 @@ it.each([
       readings[topic].push(reading);
       await client.endAsync();
     };
+    const payloadsOf = async (topic: string): Promise<string[]> => {
+      const page = (await ask(`GET /topic/messages?topic=${topic}&limit=1000`)) as {
+        messages?: { payload: string }[];
+      };
+      return page.messages?.map(({ payload }) => payload) ?? [];
+    };
     const expectAllReadings = async (): Promise<void> => {
-      for (const [topic, sent] of Object.entries(readings)) {
-        const { messages } = (await ask(`GET /topic/messages?topic=${topic}`)) as {
-          messages: { payload: string }[];
-        };
-        expect(messages.map(({ payload }) => payload)).toEqual(sent);
-      }
+      for (const [topic, sent] of Object.entries(readings)) expect(await payloadsOf(topic)).toEqual(sent);
     };
 
-    // The meter has only one reading for the first half of the topics.
+    // The meter has only one reading until a month of orders has passed.
+    await read("home/gas/meter");
     const startMs = performance.now();
     const app = await connect("app");
     for (let done = 0; done < TOPICS; done += TOPICS / 20) {
       await read("home/attic/temperature");
-      if (done % (TOPICS / 2) === 0) await read("home/gas/meter");
-      await flood(app, done, done + TOPICS / 20);
+      await flood(app, "jobs", done, done + TOPICS / 20);
     }
     const seconds = Math.round((performance.now() - startMs) / 1_000);
     await expectAllReadings();
@@ -105,10 +119,30 @@ it.each([
     expect(kept).toBeGreaterThan(15_000);
 
     await node.child.stop("SIGKILL");
-    node = await start();
-    await flood(await connect("app"), TOPICS, TOPICS + 100_000);
+    node = await start(clock.launcher);
+    const orders = ORDER_DAYS * ORDERS_PER_DAY;
+    for (let day = 0; day < ORDER_DAYS + UPDATE_DAYS; day += 1) {
+      await read("home/attic/temperature");
+      if (day === METER_DAYS) await read("home/gas/meter");
+      const shop = await connect("app");
+      const oldest = Math.max(0, day - UPDATE_DAYS) * ORDERS_PER_DAY;
+      await flood(shop, "orders", oldest, Math.min(orders, (day + 1) * ORDERS_PER_DAY));
+      await shop.endAsync();
+      // The order that has just ended lost no message while it was in progress.
+      expect(await payloadsOf(`orders/${oldest}/status`)).toHaveLength(1 + Math.min(day, UPDATE_DAYS));
+      clock.advance(24);
+      // The jump looks like a stall to the node, so it briefly rejects requests.
+      await eventually(async () => (await connect("app")).endAsync(), 200);
+    }
     await expectAllReadings();
-    const figures = { hasUsers, seconds, kept, restartMs: Math.round(node.readyMs), peakMib };
+    const figures = {
+      hasUsers,
+      seconds,
+      allSeconds: Math.round((performance.now() - startMs) / 1_000),
+      kept,
+      restartMs: Math.round(node.readyMs),
+      peakMib,
+    };
     process.stdout.write(`${JSON.stringify(figures)}\n`);
     expect(lines.filter((line) => line.includes("memory_full"))).toEqual([]);
     expect(groups?.hasKilled ?? false).toBe(false);

@@ -34,7 +34,15 @@ export const IDLE_TOPICS: readonly Mutant[] = [
     rule: "docs/storage/idle-topics.md: the oldest goes first",
     nodes: 3,
     conditions: withJobTopics(),
-    edits: edit(ORDER, "POSITIONS + newestPosition", "POSITIONS - newestPosition"),
+    edits: edit(ORDER, "b.silence - a.silence", "a.silence - b.silence"),
+    shows: /evicts \S+ before/,
+  },
+  {
+    name: "idle topics: the smallest branch loses first",
+    rule: "docs/storage/idle-topics.md: the branch with the most idle topics loses first",
+    nodes: 1,
+    conditions: withJobTopics(),
+    edits: edit(ORDER, "b.crowding - a.crowding", "a.crowding - b.crowding"),
     shows: /evicts \S+ before/,
   },
   {

@@ -1,9 +1,9 @@
 /**
- * Checks the eviction of idle topics. When a process asks for one, it must be short of topics, and must choose
+ * Checks the eviction of idle topics. When a process chooses some, it must be short of topics, and must choose
  * idle and unprotected topics in the documented order. It may reject a new topic only if none is idle.
  *
- * The facts about topics come from the log model. The audit judges only the clear cases: it does not know which
- * of the newest topics are spared, nor how long a process keeps its list of idle topics.
+ * The facts about topics come from the log model. The audit judges only the clear cases: it knows only the
+ * branch of the jobs, and not how long a process keeps its list of idle topics.
  */
 import type { EmptyTopic, Envelope } from "../../../src/state-machine/command.ts";
 import type { Machine } from "../../../src/state-machine/machine.ts";
@@ -12,8 +12,10 @@ import { JOBS, PROTECTIONS } from "./job-topics.ts";
 import { type Cursor, type LogModel, type Message, matches, messagesBetween, ruleOf } from "./log-model.ts";
 
 const JOB = new RegExp(`^${JOBS}\\d+$`);
-/** Topics whose span is below this are the first to go. */
+/** Topics whose span is below this go in the order of their last messages. */
 const BRIEF_MS = 1_000;
+/** More jobs than this are certain to form one branch. */
+const BRANCH_MIN = 10;
 /** How much a list of idle topics may lag behind the clock. */
 const SLACK_MS = 200;
 const DAY_MS = 86_400_000;
@@ -58,8 +60,13 @@ export class EvictionAudit {
     if (isChecked && protection !== null) this.#fail(`${name} is evicted, although ${protection}`);
   }
 
-  /** Checks the topics that a process is about to evict. */
-  asks(moment: Moment, listed: readonly EmptyTopic[]): void {
+  /** Records the topics whose eviction a process has submitted. */
+  asks(listed: readonly EmptyTopic[]): void {
+    for (const { id, newestPosition } of listed) this.#asked.set(id, newestPosition);
+  }
+
+  /** Checks the topics that a process has chosen to evict. */
+  chooses(moment: Moment, listed: readonly EmptyTopic[]): void {
     const { name: process, machine, nowMs, pending } = moment;
     const count = Math.max(machine.topics.countIn("topics"), machine.topics.countIn("systemTopics"));
     // With several users, a quota is reached before the limit.
@@ -68,8 +75,9 @@ export class EvictionAudit {
     if (count + machine.topics.expectedCount + 2 * pending + 4 < countMin)
       this.#fail(`${process} evicts with ${count} of ${this.#topicsMax} topics`);
     const spared = this.#clearlyIdle(moment).filter((it) => !listed.some(({ id }) => id === it.id));
+    const others = [...machine.topics.all()].filter(({ name }) => !JOB.test(name)).length;
+    const jobsDominate = !machine.access.hasSeveralUsers && spared.length > Math.max(BRANCH_MIN, others);
     for (const { id, newestPosition } of listed) {
-      this.#asked.set(id, newestPosition);
       const { name, user } = machine.topics.byId(id)!;
       const { messages, spanMs, lastMs } = this.#factsOf(id, machine);
       const protection =
@@ -79,8 +87,8 @@ export class EvictionAudit {
       if (machine.topics.byId(id)?.writtenAtMs !== lastMs) continue;
       if (nowMs - lastMs + SLACK_MS < Math.min(2 * spanMs, DAY_MS))
         this.#fail(`${process} evicts ${name}, which is in use`);
-      const earlier = spared.find(
-        (it) => it.user === user && (spanMs >= BRIEF_MS || it.newestPosition < newestPosition),
+      const earlier = spared.find((it) =>
+        JOB.test(name) ? it.user === user && it.newestPosition < newestPosition : jobsDominate,
       );
       if (earlier !== undefined) this.#fail(`${process} evicts ${name} before ${earlier.name}`);
     }
@@ -106,8 +114,7 @@ export class EvictionAudit {
       const isQuiet = writtenAtMs !== 0 && spanMs < BRIEF_MS && nowMs - lastMs >= 2 * spanMs + SLACK_MS;
       return isQuiet && !isNeeded && this.#protection(name, messages, machine.appliedIndex) === null;
     });
-    const spared = Math.ceil(machine.topics.size / 10);
-    return quiet.sort((a, b) => a.newestPosition - b.newestPosition).slice(0, -spared);
+    return quiet.sort((a, b) => a.newestPosition - b.newestPosition);
   }
 
   #factsOf(topicId: number, machine: Machine) {

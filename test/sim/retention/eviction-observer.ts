@@ -1,5 +1,6 @@
 /** Reports a process's evictions of idle topics, and the jobs' topics that it rejects, to `EvictionAudit`. */
 import type { Serving } from "../../../src/node/serving.ts";
+import type { Topic } from "../../../src/state-machine/machine.ts";
 import { intercept, type Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
 import type { Moment } from "./eviction-audit.ts";
@@ -8,9 +9,9 @@ import { cursorsOf } from "./removal-observer.ts";
 
 export function watchEvictions({ history }: Setting, life: Life, serving: Serving): void {
   const { evictions } = history.losses;
-  const { evictor, submitter, admission, clock } = serving;
+  const { evictor, submitter, admission, ledger, clock } = serving;
   const leaving = new Set<number>();
-  let isEvicting = false;
+  let chosen: Topic[] = [];
   const moment = (): Moment => ({
     name: `node ${life.id}`,
     machine: life.replica.machine,
@@ -19,21 +20,21 @@ export function watchEvictions({ history }: Setting, life: Life, serving: Servin
     leaving,
     cursors: cursorsOf(life.replica.machine),
   });
-  intercept(evictor, "makeRoom", (makeRoom) => (shortage) => {
-    isEvicting = true;
-    const outcome = makeRoom(shortage);
-    isEvicting = false;
-    return outcome;
+  intercept(ledger.evicting, "count", (count) => (topic, sign) => {
+    if (sign === 1) chosen.push(topic);
+    else leaving.delete(topic.id);
+    count(topic, sign);
+  });
+  intercept(evictor, "makeRoom", (makeRoom) => (shortage, recheck, names) => {
+    chosen = [];
+    if (!makeRoom(shortage, recheck, names)) return false;
+    evictions.chooses(moment(), chosen);
+    for (const { id } of chosen) leaving.add(id);
+    return true;
   });
   intercept(submitter, "submit", (submit) => (command, done, reserved) => {
-    if (!isEvicting || (command.kind !== "evict-topics" && command.kind !== "end-topics"))
-      return submit(command, done, reserved);
-    evictions.asks(moment(), command.topics);
-    for (const { id } of command.topics) leaving.add(id);
-    submit(command, (result) => {
-      for (const { id } of command.topics) leaving.delete(id);
-      done(result);
-    });
+    if (command.kind === "evict-topics") evictions.asks(command.topics);
+    submit(command, done, reserved);
   });
   intercept(admission, "reserve", (reserve) => (command, identity) => {
     const result = reserve(command, identity);

@@ -1,12 +1,12 @@
 /** Tests that a process evicts idle topics instead of rejecting a command or a client, and only then. */
 import { describe, expect, it, vi } from "vitest";
-import { chargedBytesOf } from "../../../src/base/limits/limits.ts";
+import { chargedBytesOf, limits } from "../../../src/base/limits/limits.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
 import { publishOf } from "../commands/arbitrary-command.ts";
 import { delayOf } from "../state-machine/delay-script.ts";
 import { setRule } from "../state-machine/retention-script.ts";
 import { open } from "../state-machine/session-script.ts";
-import { DAY_MS, HOUR_MS, Stage, type StageOptions } from "./stage.ts";
+import { DAY_MS, doomedPublishOf, HOUR_MS, Stage, type StageOptions } from "./stage.ts";
 
 const MIB = 2 ** 20;
 const USERS = ["ana", "rui", "eva"];
@@ -74,8 +74,7 @@ describe("a flood of topics that are used once", () => {
     stage.flood("old", 100);
     stage.wait(2 * DAY_MS);
     stage.flood("new", 50);
-    expect([41, 45, 49].map((n) => stage.has(`new/${n}`))).toEqual([true, true, true]);
-    expect(stage.has("old/20")).toBe(true);
+    expect(stage.evicted).toEqual(Array.from({ length: 50 }, (_, n) => `old/${n}`));
   });
 });
 
@@ -104,7 +103,7 @@ describe("nothing is evicted", () => {
 
   it("for a command that would not fit even then", () => {
     const stage = withFullMemory();
-    expect(stage.process.evictor.makeRoom({ of: "memory", amount: 2 * MIB })).toBe(false);
+    expect(stage.process.evictor.makeRoom({ of: "memory", amount: 2 * MIB }, () => true)).toBe(false);
     stage.commit();
     expect(stage.evicted).toEqual([]);
   });
@@ -112,10 +111,53 @@ describe("nothing is evicted", () => {
   it("without a leader, which the client is told instead of the limit", () => {
     const stage = new Stage({ topicsMax: 10 });
     stage.flood("jobs", 10);
-    stage.outage = { kind: "failed", code: "no_leader" };
+    stage.outage = "no_leader";
     expect(stage.publish("more")).toBe("no_leader");
     stage.outage = null;
     expect([stage.publish("more"), stage.evicted]).toEqual(["taken", ["jobs/0"]]);
+  });
+
+  it("for a command that a later check rejects", () => {
+    const stage = new Stage({ topicsMax: 20 });
+    stage.flood("jobs", 20);
+    stage.disk = { ...stage.disk, refuses: "growth" };
+    expect([stage.publish("more"), stage.evicted]).toEqual(["disk_full", []]);
+  });
+
+  it("for a command that lacks more memory than all idle topics have, after its topic would have fit", () => {
+    const stage = new Stage({ topicsMax: 20, limitBytes: MIB });
+    stage.flood("jobs", 20);
+    expect([stage.perform(retained("more", "x".repeat(5 * MIB))), stage.evicted]).toEqual([
+      "memory_full",
+      [],
+    ]);
+  });
+
+  it("for the status topic of a client that is then rejected", () => {
+    const stage = withFullMemory();
+    expect(stage.process.admission.allowsTopic("$clients/a", undefined)).toBe(true);
+    stage.outage = "no_leader";
+    expect([stage.perform(open("a")), stage.evicted, stage.process.ledger.evicting.size]).toEqual([
+      "no_leader",
+      [],
+      0,
+    ]);
+  });
+
+  it("for a burst of commands whose preconditions fail", () => {
+    const stage = withFullMemory();
+    for (let n = 0; n < 10; n += 1) expect(stage.submit(doomedPublishOf(`more/${n}`))).toBe("taken");
+    stage.commit();
+    expect([stage.evicted, stage.process.ledger.evicting.size]).toEqual([[], 0]);
+  });
+
+  it("that gets a message before the command that needs its room has succeeded", () => {
+    const stage = new Stage({ topicsMax: 20 });
+    stage.flood("jobs", 20);
+    stage.submit(publishOf("jobs/20", "x"));
+    expect([stage.publish("jobs/0"), stage.evicted]).toEqual(["taken", []]);
+    stage.publish("jobs/21");
+    expect(stage.evicted).toEqual(["jobs/1", "jobs/2"]);
   });
 
   it("that has become protected since it was listed", () => {
@@ -129,6 +171,27 @@ describe("nothing is evicted", () => {
 });
 
 describe("idle topics make room", () => {
+  it("for a command that counted on the eviction for one that has failed", () => {
+    const stage = new Stage({ topicsMax: 1_000 });
+    stage.flood("jobs", 1_000, { window: 50 });
+    stage.submit(doomedPublishOf("more/1"));
+    expect(stage.publish("more/2")).toBe("taken");
+    expect(stage.driver.machine.topics.size).toBeLessThanOrEqual(1_000);
+  });
+
+  it("before the command, if the state machine could not hold one topic more", () => {
+    const stage = new Stage({ topicsMax: 20 });
+    stage.flood("jobs", 20);
+    stage.wait(HOUR_MS);
+    const size = vi
+      .spyOn(stage.driver.machine.topics, "size", "get")
+      .mockReturnValue(limits.topicsInStateMax);
+    stage.submit(publishOf("more", "x"));
+    size.mockRestore();
+    stage.commitOnce();
+    expect(stage.evicted).toEqual(["jobs/0"]);
+  });
+
   it.each<[string, (n: number) => Command]>([
     ["retained messages", (n) => retained(`state/${n}`, "x".repeat(1_000))],
     ["persistent sessions", (n) => open(`client-${n}`)],
@@ -165,7 +228,7 @@ describe("idle topics make room", () => {
     expect(stage.process.admission.allowsTopic("$clients/new", undefined)).toBe(false);
     for (let n = 0; n < 10; n += 1) stage.driver.apply(retained(`$clients/c${n}`, ""));
     expect(stage.process.admission.allowsTopic("$clients/new", undefined)).toBe(true);
-    stage.commit();
+    stage.perform(open("new"));
     expect(stage.evicted).toEqual(["$clients/c0"]);
   });
 });
@@ -193,18 +256,21 @@ describe("with several users", () => {
 describe("after a restart", () => {
   it("the order is the same", async () => {
     const stage = new Stage({ topicsMax: 60 });
-    stage.flood("t/1", 20);
+    const publishTo = (from: number): void => {
+      for (let n = from; n < from + 20; n += 1) stage.publish(`t/${n}`);
+    };
+    publishTo(100);
     stage.wait(2 * HOUR_MS);
-    stage.flood("t/1", 20);
-    stage.flood("t/2", 20);
+    publishTo(100);
+    publishTo(200);
     stage.wait(20_000);
-    stage.flood("t/2", 20);
-    for (let n = 0; n < 3; n += 1) stage.flood("t/3", 20);
+    publishTo(200);
+    for (let n = 0; n < 3; n += 1) publishTo(300);
     stage.wait(2 * DAY_MS);
     await stage.restart();
     for (let n = 0; n < 60; n += 1) expect(stage.perform(retained(`state/${n}`))).toBe("taken");
     expect(stage.evicted).toEqual(
-      [3, 2, 1].flatMap((it) => Array.from({ length: 20 }, (_, n) => `t/${it}/${n}`)),
+      [300, 200, 100].flatMap((it) => Array.from({ length: 20 }, (_, n) => `t/${it + n}`)),
     );
   });
 });

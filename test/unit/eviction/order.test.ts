@@ -1,16 +1,15 @@
 /** Compares the order of eviction with a naive model of the documented rules, on seeded histories. */
 import { expect, it } from "vitest";
-import { findIdleTopics } from "../../../src/replica/eviction/eviction-order.ts";
+import { findIdleTopics, type IdleQueue } from "../../../src/replica/eviction/eviction-order.ts";
 import { sample } from "../../support/effort.ts";
 import { seededRandom } from "../../support/seeded-random.ts";
 import { publishOf } from "../commands/arbitrary-command.ts";
 import { by, withUsers } from "../state-machine/user-script.ts";
 import { DAY_MS, HOUR_MS } from "./stage.ts";
 
-const USERS = ["ana", "rui", "eva"];
-const FAMILIES = ["jobs", "jobs", "jobs", "jobs", "jobs", "jobs", "replies", "replies"];
+const USERS = ["ana", "ana", "ana", "rui", "rui", "eva"];
+const FAMILIES = ["jobs", "jobs", "jobs", "replies", "replies"];
 const PAUSES_MS = [0, 0, 0, 0, 300, 5_000, 90_000, HOUR_MS / 2, 3 * HOUR_MS];
-const SPANS_MS = [1_000, 10_000, 60_000, 600_000, HOUR_MS, DAY_MS, 7 * DAY_MS, 30 * DAY_MS];
 
 interface Modelled {
   readonly name: string;
@@ -22,29 +21,25 @@ interface Modelled {
   isProtected: boolean;
 }
 
-/** Evicts one topic at a time, as the manual describes it. */
-function naiveOrder(topics: readonly Modelled[], nowMs: number): string[] {
+/** Evicts one topic at a time, as the manual describes it: the short histories, or the long ones of a family. */
+function naiveOrder(topics: readonly Modelled[], nowMs: number, longOf?: string): string[] {
   const spanOf = ({ firstMs, lastMs }: Modelled): number => lastMs - firstMs;
-  const isDayOld = ({ lastMs }: Modelled): boolean => nowMs - lastMs >= DAY_MS;
-  const quiet = topics
-    .filter((it) => !it.isProtected && (isDayOld(it) || nowMs - it.lastMs >= 2 * spanOf(it)))
-    .sort((a, b) => b.position - a.position);
-  let idle = quiet.filter((it, at) => isDayOld(it) || 10 * at >= quiet.length);
-  const kinOf = (topic: Modelled): number => quiet.filter(({ family }) => family === topic.family).length;
-  const commonest = Math.max(...quiet.map(kinOf));
-  const tiers = new Map(
-    quiet.map((it) => [it, spanOf(it) >= DAY_MS ? 2 : Number(10 * kinOf(it) <= commonest)]),
-  );
-  const classOf = (topic: Modelled): number => SPANS_MS.filter((ms) => spanOf(topic) >= ms).length;
+  const silenceOf = (topic: Modelled): number => (nowMs - topic.lastMs) / Math.max(1_000, spanOf(topic));
+  const userOf = ({ user }: Modelled): string =>
+    topics.filter((it) => it.user === user).length > 10 ? user : "";
+  const groups = new Map(topics.map((topic) => [topic, `${topic.family} ${userOf(topic)}`]));
+  let idle = topics
+    .filter((it) => !it.isProtected && nowMs - it.lastMs >= Math.min(2 * spanOf(it), DAY_MS))
+    .filter((it) =>
+      longOf === undefined ? spanOf(it) < DAY_MS : spanOf(it) >= DAY_MS && it.family === longOf,
+    );
   const order: string[] = [];
   while (idle.length > 0) {
-    const held = new Map(USERS.map((user) => [user, idle.filter((it) => it.user === user).length]));
+    const byGroup = Map.groupBy(idle, (it) => groups.get(it));
+    const crowdingOf = (topic: Modelled): number =>
+      byGroup.get(groups.get(topic))!.length * (longOf === undefined ? 1 : Math.min(1, silenceOf(topic) / 2));
     const [first] = idle.toSorted(
-      (a, b) =>
-        held.get(b.user)! - held.get(a.user)! ||
-        tiers.get(a)! - tiers.get(b)! ||
-        classOf(a) - classOf(b) ||
-        a.position - b.position,
+      (a, b) => crowdingOf(b) - crowdingOf(a) || silenceOf(b) - silenceOf(a) || a.position - b.position,
     );
     order.push(first!.name);
     idle = idle.filter((it) => it !== first);
@@ -57,7 +52,7 @@ it.each(Array.from({ length: sample(20, 500) }, (_, at) => at + 1))(
   (seed) => {
     const { unit } = seededRandom(seed);
     const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(unit() * items.length)]!;
-    const driver = withUsers({}, USERS);
+    const driver = withUsers({}, [...new Set(USERS)]);
     const topics: Modelled[] = [];
     for (let position = 1; position <= 200; position += 1) {
       driver.timeMs += unit() < 0.01 ? 10 * DAY_MS : pick(PAUSES_MS.slice(0, 4 + (seed % 6)));
@@ -79,8 +74,17 @@ it.each(Array.from({ length: sample(20, 500) }, (_, at) => at + 1))(
       const search = findIdleTopics({ machine: driver.machine, nowMs, includes: () => true, countMin });
       let step = search.next();
       while (!step.done) step = search.next();
-      const names = step.value.first.map(({ id }) => driver.machine.topics.byId(id)?.name);
+      const namesOf = (queue?: IdleQueue) =>
+        queue?.topics.map(({ id }) => driver.machine.topics.byId(id)?.name) ?? [];
+      const names = namesOf(step.value.short);
       expect(names).toEqual(expected.slice(0, Math.max(countMin, names.length)));
+      if (countMin < topics.length) continue;
+      const long = naiveOrder(topics, nowMs, "jobs");
+      const kept = Math.floor(topics.filter(({ family }) => family === "jobs").length / 10);
+      const longNames = namesOf(step.value.long.get("jobs/+"));
+      expect(longNames).toHaveLength(Math.max(0, long.length - kept));
+      // Which of several users keep the last tenth is left open.
+      expect(longNames).toEqual(long.filter((name) => longNames.includes(name)));
     }
   },
 );

@@ -1,12 +1,14 @@
 /** One process's admission control and evictor on a real state machine. Commands wait until the test commits them. */
+import type { ErrorCode } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/base/runtime/logger.ts";
-import { Ledger, type Reservation } from "../../../src/replica/admission/ledger.ts";
+import type { DiskStatus } from "../../../src/replica/admission/check.ts";
+import { Ledger } from "../../../src/replica/admission/ledger.ts";
 import { MemoryWatch, type MemoryWatchOptions } from "../../../src/replica/admission/memory-watch.ts";
 import { TopicEvictor } from "../../../src/replica/eviction/topic-evictor.ts";
 import type { Done } from "../../../src/replica/submitting/batch.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
-import type { Failed } from "../../../src/state-machine/effects.ts";
+import type { CommandResult } from "../../../src/state-machine/effects.ts";
 import type { StoredMessage } from "../../../src/state-machine/message.ts";
 import { admissionOf, type TestAdmission } from "../../support/admission.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
@@ -16,6 +18,13 @@ import { by, loginOf, withUsers } from "../state-machine/user-script.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;
+
+/** Returns a publish that admission control lets through, and whose precondition then fails. */
+export function doomedPublishOf(topic: string): Command {
+  const write = { ...publishOf(topic, "x"), expirySeconds: null, patchedBytesMax: 0 };
+  const conditions = [{ topic, versions: null, isNegated: false }];
+  return { kind: "transaction", conditions, writes: [write], done: [], idempotency: null, clientId: "" };
+}
 
 export interface StageOptions extends Partial<Pick<MemoryWatchOptions, "limitBytes" | "peers">> {
   readonly topicsMax?: number;
@@ -30,11 +39,13 @@ export class Stage {
   /** The kinds of the commands that the evictor has submitted. */
   readonly kinds = new Set<string>();
   /** If set, no command can be submitted. */
-  outage: Failed | null = null;
+  outage: ErrorCode | null = null;
+  disk: DiskStatus = { refuses: "nothing", isPaused: false, spareBytes: 1e15 };
   process: TestAdmission & { readonly evictor: TopicEvictor };
   readonly #options: StageOptions;
   readonly #messages: StoredMessage[] = [];
   #queue: { readonly command: Command; readonly done: Done }[] = [];
+  #lastResult: CommandResult | null = null;
 
   constructor(options: StageOptions) {
     const { users } = options;
@@ -50,15 +61,21 @@ export class Stage {
     const { admit, ledger } = this.process;
     const result = admit(full, user === undefined ? undefined : loginOf(user));
     if (result.kind === "failed") return result.code;
-    const release = (reservation: Reservation) => () => {
-      ledger.releaseGrowth(reservation);
-      ledger.dequeue(reservation);
+    const done: Done = (outcome) => {
+      ledger.releaseGrowth(result);
+      ledger.dequeue(result);
+      this.#lastResult = outcome;
     };
-    this.#queue.push({ command: full, done: release(result) });
+    this.#queue.push({ command: full, done: result.settling(done) });
     return "taken";
   }
 
+  /** Applies the waiting commands, and then the evictions that follow from them. */
   commit(): void {
+    while (this.#queue.length > 0) this.commitOnce();
+  }
+
+  commitOnce(): void {
     const queue = this.#queue;
     this.#queue = [];
     const applied = this.driver.apply(...queue.map(({ command }) => command));
@@ -73,10 +90,11 @@ export class Stage {
     for (const { done } of this.#queue.splice(0)) done({ kind: "failed", code: "outcome_unknown" });
   }
 
+  /** Submits and commits a command. Returns "taken", or the code of its failure. */
   perform(command: Command, user?: string): string {
     const outcome = this.submit(command, user);
     this.commit();
-    return outcome;
+    return outcome === "taken" && this.#lastResult?.kind === "failed" ? this.#lastResult.code : outcome;
   }
 
   publish(topic: string, user?: string): string {
@@ -153,7 +171,7 @@ export class Stage {
       submit: (command, done) => {
         this.kinds.add(command.kind);
         if (this.outage === null) this.#queue.push({ command, done });
-        else done(this.outage);
+        else done({ kind: "failed", code: this.outage });
       },
       topicsMax,
       memoryUses: () => memory.uses(),
@@ -168,6 +186,7 @@ export class Stage {
       evicting,
       evictor,
     });
-    return { ...admissionOf(machine, { ledger, memory, evictor, topicsMax }), evictor };
+    const status = { disk: () => this.disk, unavailability: () => this.outage };
+    return { ...admissionOf(machine, { ledger, memory, evictor, topicsMax, ...status }), evictor };
   }
 }
