@@ -22,7 +22,7 @@ const SPAN_MS_MIN = 1_000;
  * it, as when a few meters and many retained jobs all have names of one level.
  */
 const LONG_KEPT_SHARE = 1 / 10;
-/** A queue has at most this share of all topics, because sorting all of them would stall the process. */
+/** A queue has only this share of all topics, because sorting all of them would stall the process. */
 const QUEUED_SHARE = 1 / 10;
 
 export interface IdleTopic extends EmptyTopic {
@@ -55,7 +55,7 @@ export interface IdleSearch {
   readonly nowMs: number;
   /** Selects the topics to consider. */
   readonly includes: (topic: Topic) => boolean;
-  /** The number of topics that each queue has at least, if that many are idle. */
+  /** The number of topics that are needed at once. Each queue has these in addition to its usual share. */
   readonly countMin: number;
 }
 
@@ -63,7 +63,7 @@ export interface IdleSearch {
 export function* findIdleTopics(search: IdleSearch): Generator<void, IdleTopics> {
   const { machine, nowMs, includes, countMin } = search;
   const total = machine.topics.size;
-  const countMax = Math.max(countMin, Math.ceil(QUEUED_SHARE * total));
+  const countMax = countMin + Math.ceil(QUEUED_SHARE * total);
   const { byFilter, prefixes } = yield* findBranches([...machine.topics.all()]);
   const mayEvict = yield* machine.evictionTest();
   const short: IdleTopic[][] = [];

@@ -44,6 +44,18 @@ describe("a flood of topics that are used once", () => {
     expect([...stage.kinds]).toEqual(["evict-topics"]);
   });
 
+  it("shares each search among many topics, although earlier evictions are still in flight", () => {
+    const stage = new Stage({ limitBytes: 6 * MIB, users: USERS });
+    stage.flood("jobs", 5_000, { window: 500, user: "ana" });
+    const search = vi.spyOn(stage.driver.machine, "evictionTest");
+    for (let n = 0; n < 4_000; n += 1) {
+      expect(stage.submit(publishOf(`jobs/n${n}`, "x"), "ana")).toBe("taken");
+      if (n % 400 === 0 || stage.process.ledger.isCrowded) stage.commitOnce();
+    }
+    console.log("SEARCHES", search.mock.calls.length, stage.evicted.length);
+    expect(search.mock.calls.length).toBeLessThan(20);
+  });
+
   it("loses its oldest topics first, also after their eviction has timed out", () => {
     const stage = new Stage({ topicsMax: 100 });
     stage.flood("jobs", 100);
