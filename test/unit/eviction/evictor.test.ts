@@ -52,7 +52,6 @@ describe("a flood of topics that are used once", () => {
       expect(stage.submit(publishOf(`jobs/n${n}`, "x"), "ana")).toBe("taken");
       if (n % 400 === 0 || stage.process.ledger.isCrowded) stage.commitOnce();
     }
-    console.log("SEARCHES", search.mock.calls.length, stage.evicted.length);
     expect(search.mock.calls.length).toBeLessThan(20);
   });
 
