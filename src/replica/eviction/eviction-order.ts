@@ -23,7 +23,7 @@ const SPAN_MS_MIN = 1_000;
  */
 const LONG_KEPT_SHARE = 1 / 10;
 /** A queue has only this share of all topics, because sorting all of them would stall the process. */
-const QUEUED_SHARE = 1 / 10;
+const QUEUED_SHARE = 1 / 4;
 
 export interface IdleTopic extends EmptyTopic {
   /** How long the topic has been silent, as a multiple of its span. */
