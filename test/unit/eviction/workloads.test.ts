@@ -121,3 +121,14 @@ it("in a branch that two users share, the one with more idle topics loses them",
   site.send("jobs", 20, 300, { user: "rui" });
   expect(site.lost("jobs", 0, 20)).toBe(0);
 });
+
+it("a monthly meter keeps its first reading on a node that has little room beyond the orders in progress", () => {
+  const site = new Site(PLAIN, { topicsMax: 230 });
+  site.send("meters", 0, 1);
+  site.send("jobs", 0, 300);
+  for (let day = 0; day < 40; day += 1) {
+    expect(site.send("orders", 50 * Math.max(0, day - 3), 50 * (day + 1))).toBe(0);
+    site.wait(DAY_MS);
+  }
+  expect(site.lost("meters", 0, 1)).toBe(0);
+});
