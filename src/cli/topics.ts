@@ -6,7 +6,7 @@ import { hasCode } from "../../clients/js/src/base/errors.ts";
 import type * as Wire from "../../clients/js/src/wire.ts";
 import { formatBytes } from "../../common/format.ts";
 import { ConfigError } from "../base/errors.ts";
-import { removalsText, removesAny } from "../base/texts/removals.ts";
+import { erasedLettersText, removalsText, removesAny } from "../base/texts/removals.ts";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.ts";
 import type { CliCommand, Given } from "./base/command.ts";
 import { formatFields } from "./base/describe.ts";
@@ -150,8 +150,8 @@ async function remove(base: URL, [name = ""]: readonly string[], given: TopicOpt
         await confirmLoss(removalsText(removes));
     }
     try {
-      await call(base, `DELETE ${topicPath(name)}`);
-      await print(`deleted ${oneLine(name)}\n`);
+      const erased = await clientOf(base).topics.delete(name);
+      await print(`${oneLine(erased ? erasedLettersText(name, erased) : `deleted ${name}`)}\n`);
     } catch (failure) {
       // Go on to `--erase`, which may be what an interrupted command has left to do.
       if (!hasCode(failure, "topic_not_found")) throw failure;

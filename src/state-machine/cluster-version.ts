@@ -29,6 +29,8 @@ export const WORKER_TIMEOUTS_SINCE = 13;
 export const QOS0_BACKLOGS_SINCE = 13;
 /** Shared subscriptions and consumers count the waiting messages that an operator skips. */
 export const SKIP_COUNTS_SINCE = 13;
+/** A full backlog keeps only the jobs that it has, and its consumer counts the later ones that retention removes. */
+export const LATER_JOBS_SINCE = 13;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

@@ -124,6 +124,8 @@ export interface BacklogCursor {
   readonly isLossless?: boolean;
   /** Set if a shared subscription needs QoS 0 messages too, as a consumer always does. */
   readonly hasQos0?: true;
+  /** Set if the consumer's backlog is full. The messages after this position are then not kept for it. */
+  readonly through?: number;
   /** The filters of topics that are left out, although they match `filter`, which then has a wildcard. */
   readonly except?: readonly string[];
   /**

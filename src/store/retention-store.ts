@@ -1,6 +1,7 @@
 /** The message store's interface for retention, which removes old messages and frees their disk space. */
 
 import type { RetentionRule } from "../state-machine/command.ts";
+import type { PositionRange } from "../state-machine/dead-letters/dead-letters.ts";
 import type { StoreMark } from "./message-store.ts";
 
 /**
@@ -15,6 +16,30 @@ export type Holders = "sessions" | "consumers" | "lossless";
  * messages after position 100 must be kept, and Infinity that none must.
  */
 export type HoldAbove = (topicId: number, holders: Holders) => number;
+
+/**
+ * What the consumers whose backlog is full keep of a topic: the jobs that they had when it became full, which lie in
+ * this range. Later messages last only as long as their retention, unless somebody else needs them.
+ */
+export interface FullBacklog extends PositionRange {
+  /** What `HoldAbove` would return for "consumers" and for "lossless" without those consumers. */
+  readonly consumersAbove: number;
+  readonly losslessAbove: number;
+}
+
+/** Messages of a topic that retention has removed, and that came after the jobs that a full backlog keeps. */
+export interface LaterJobs extends PositionRange {
+  readonly topicId: number;
+  readonly messages: number;
+}
+
+/** The messages of a topic that go whatever its limits and backlogs are. Each list is sorted. */
+export interface GoneMessages {
+  /** Those that no session, shared subscription or consumer has yet to receive. */
+  readonly unneeded: readonly PositionRange[];
+  /** Those whose removal may be a loss for a backlog. */
+  readonly overdue: readonly PositionRange[];
+}
 
 /**
  * A table of the bytes that are kept beyond retention only because sessions, shared subscriptions or
@@ -204,6 +229,17 @@ export interface RetentionPolicy extends RetentionLimits {
    * Called at most once per retention run.
    */
   readonly holds?: (proposedFloors: ReadonlyMap<number, number>) => Promise<HoldAbove>;
+  /** Narrows the result of `holds` for a topic that a consumer with a full backlog reads. Called after `holds`. */
+  readonly fullBacklog?: (topicId: number) => FullBacklog | undefined;
+  /** Called with what full backlogs have lost, by this round or by the rewrite that follows it. */
+  readonly onLaterJobs?: (lost: readonly LaterJobs[]) => void;
+  /**
+   * The messages to remove in any case, by topic id. Those at the start of a topic go at once, and the others when the
+   * next rewrite copies their segment.
+   */
+  readonly gone?: ReadonlyMap<number, GoneMessages>;
+  /** A topic's oldest messages are past their retention if they expired before this time. */
+  readonly expiredBeforeMs?: number;
 }
 
 /** The messages that a retention round had to drop although sessions or consumers still needed them. */
@@ -259,10 +295,10 @@ export interface RewritePolicy {
    */
   readonly onDamaged?: (error: Error) => void;
   /**
-   * Called after QoS 0 messages that consumers still needed were removed from a segment, because the backlogs
-   * exceeded their limit. `messages` is an upper bound.
+   * Called after messages that backlogs still needed were removed from a segment, because the backlogs exceeded
+   * their limit. `messages` is an upper bound.
    */
-  readonly onConsumerLoss?: (loss: { readonly messages: number; readonly topics: number }) => void;
+  readonly onBacklogLoss?: (loss: { readonly messages: number; readonly topics: number }) => void;
 }
 
 export interface RewriteOutcome {

@@ -6,7 +6,7 @@ import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ignoreRepeatedClicks, noteAction } from "./double-click.ts";
 import { Prose } from "./prose.tsx";
-import { Unchanged } from "./unchanged.ts";
+import { Outcome } from "./unchanged.ts";
 import { messageOf, untilVisible } from "./use-polled.ts";
 
 interface StatusMessage {
@@ -55,7 +55,7 @@ export function Notice({ user, children }: NoticeProps): VNode {
     noteAction();
     try {
       const result = await task();
-      const text = result instanceof Unchanged ? result.text : done;
+      const text = result instanceof Outcome ? result.text : done;
       setWord(text === "" ? null : { text, isFailure: false });
       return true;
     } catch (error) {

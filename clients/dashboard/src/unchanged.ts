@@ -1,12 +1,19 @@
 /** Treats the removal of something that is already gone as a success, with a message that says so. */
 import { JangadaError } from "@jangada/client";
 
-/** The result of an action that had nothing to do. The status line shows its text instead of the usual one. */
-export class Unchanged {
+/** The result of an action that did something unexpected. The status line shows its text instead of the usual one. */
+export class Outcome {
   readonly text: string;
 
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** The result of an action that had nothing to do. */
+export class Unchanged extends Outcome {
   constructor(why: string) {
-    this.text = `nothing was changed: ${why}`;
+    super(`nothing was changed: ${why}`);
   }
 }
 

@@ -13,7 +13,7 @@ export interface Removals {
   readonly imported?: number | undefined;
   /** The number of retained messages. Each may also be one of `messages`. */
   readonly retained?: number | undefined;
-  /** The number of dead letters that lose their payload, because the topic that they came from is deleted. */
+  /** The number of dead letters that lose their payload with the topic that they came from, or to its age limit. */
   readonly deadLetters?: number | undefined;
   /** The number of delayed messages that are cancelled. A schedule counts as one. */
   readonly delayed?: number | undefined;
@@ -40,6 +40,11 @@ export function removalsText(removals: Removals): string {
   const parts = counts.filter(([count]) => count > 0).map(([count, noun]) => formatCount(count, noun));
   if (incomplete) parts.push("possibly messages that the node cannot count now");
   return parts.length < 2 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
+}
+
+/** Reports the deletion of a topic that does not exist, but had dead letters. */
+export function erasedLettersText(topic: string, removals: Removals): string {
+  return `there is no topic ${topic}, but erased what was left of it: ${removalsText(removals)}`;
 }
 
 /** Says what is skipped, as in "skip 16 waiting messages and end the group $share/a/b". Returns "" for nothing. */

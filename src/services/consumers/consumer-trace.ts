@@ -22,6 +22,8 @@ import {
 } from "../trace/verdict.ts";
 
 const WITHHELD = "It waits until the consumer's user and one of its workers may read the topic.";
+const NOT_KEPT =
+  "The consumer's backlog is full, so it waits only as long as its retention lasts, and is then counted as lost.";
 
 /** Lists the consumers whose filters match the message's topic. */
 export const consumerReaders: ReaderList = (source, message, after) => {
@@ -83,7 +85,10 @@ export function traceUnfinished({ position, topic }: StoredMessage, consumer: Co
   if (job?.state === "leased") return pending("unacknowledged");
   if (isPaused || isUnauthorized) return pending("paused");
   if (isWithheld) return { ...pending("paused"), explanation: WITHHELD };
-  return pending(job !== undefined && job.reason !== "" ? "retrying" : "queued");
+  const verdict = pending(job !== undefined && job.reason !== "" ? "retrying" : "queued");
+  return position > (consumer.kept?.jobsThrough ?? position)
+    ? { ...verdict, explanation: NOT_KEPT }
+    : verdict;
 }
 
 function traceDrop({ expiresAtMs }: StoredMessage, consumer: Consumer, drop: Drop): Verdict {

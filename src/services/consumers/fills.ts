@@ -61,7 +61,8 @@ export async function readFill(
     isRedrive,
     after: range.after,
     through: Math.min(next, range.through),
-    trimmedThrough: parts.broker.messages.trimmedThrough(kept, range.after, next),
+    // A redrive ignores the holes that discarded letters have left, as the backlog of a session does.
+    trimmedThrough: parts.broker.messages.trimmedThrough(kept, range.after, next, isRedrive),
     jobs: messages.flatMap((message) => jobOf(parts, consumer, message, isRedrive) ?? []),
     ...(mayOutdate && { asOf: nextNumber }),
   };

@@ -57,8 +57,8 @@ export interface FailedJobPageQuery<Row> {
 
 const LETTERS_AT_ONCE = 1_000;
 /**
- * The maximum number of store reads for listing one page of dead letters. Discarded dead letters stay in the
- * store and must be skipped, so filling a page could take many reads. At this limit, a shorter page is
+ * The maximum number of store reads for listing one page of dead letters. Discarded dead letters may still
+ * be stored, and must be skipped, so filling a page could take many reads. At this limit, a shorter page is
  * returned.
  */
 const READS_MAX = 50;
@@ -121,8 +121,8 @@ export async function failingPage<Row>(
 
 /**
  * Yields the queue's dead letters after sequence number `after`, in batches that start at `atOnce`
- * messages and grow. It includes those that an operator has already retried or discarded, since they remain
- * stored.
+ * messages and grow. It includes those that an operator has already retried or discarded, as long as they
+ * are stored.
  */
 async function* lettersAfter(
   { broker, queue, nextTurn }: FailedJobSearch,
@@ -218,7 +218,7 @@ async function jobAt(search: FailedJobSearch, position: number): Promise<QueuedJ
 }
 
 /**
- * Returns the current status of a stored dead letter, which stays in the store even after an operator has
+ * Returns the current status of a stored dead letter, which stays in the store for a while after an operator has
  * retried or discarded it.
  *
  * - If it has been neither retried nor discarded, the result is the dead letter.

@@ -1,13 +1,15 @@
 /**
  * Watches the backlogs of sessions and consumers. It warns while they approach their limit. At the limit, the
- * leader makes the consumers that may lose nothing refuse publishes, until retention could free space again.
+ * leader makes the consumers that may lose nothing refuse publishes, until retention could free space again. It
+ * also reports the jobs that such a consumer loses, because some publishes cannot be refused.
  */
 
 import { formatBytes } from "../../../common/format.ts";
 import type { Scheduler } from "../../../common/scheduler.ts";
+import { LATER_JOBS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { Command } from "../../state-machine/command.ts";
 import type { Machine } from "../../state-machine/machine.ts";
-import type { RetentionStore } from "../../store/retention-store.ts";
+import type { LaterJobs, RetentionStore } from "../../store/retention-store.ts";
 import type { OverviewProblem } from "../overview/base/report.ts";
 import { problem } from "../overview/health/problems.ts";
 import { NeededMessages } from "./needed-messages.ts";
@@ -34,6 +36,8 @@ export class BacklogWatch {
   #estimate = { bytes: 0, storedBytes: 0 };
   /** The log index at which the full backlogs were last checked. */
   #checkedIndex = 0;
+  /** The jobs that this member has removed since `markFull` last ran, by consumer number. */
+  readonly #lost = new Map<number, number>();
 
   constructor(options: BacklogWatchOptions) {
     this.#options = options;
@@ -46,17 +50,44 @@ export class BacklogWatch {
     return retention.hasFullBacklog && appliedIndex !== this.#checkedIndex && isLeader();
   }
 
+  /** Counts what full backlogs have lost. `needed` is that of the run of retention that chose these messages. */
+  noteLaterJobs(removed: readonly LaterJobs[], needed: NeededMessages): void {
+    const byConsumer = new Map<number, Map<number, LaterJobs[]>>();
+    for (const range of removed)
+      for (const number of needed.losersOf(range))
+        byConsumer.getOrInsert(number, new Map()).getOrInsert(range.topicId, []).push(range);
+    for (const [number, byTopic] of byConsumer) {
+      let lost = [...byTopic.values()].flat().reduce((sum, { messages }) => sum + messages, 0);
+      // A job that is already queued counts itself when a worker pulls it.
+      for (const { topicId, position, state } of this.#options.machine().consumers.byNumber(number)?.jobs() ??
+        []) {
+        const isRemoved = byTopic
+          .get(topicId)
+          ?.some(({ after, through }) => after < position && position <= through);
+        if (isRemoved && state !== "bookmark") lost -= 1;
+      }
+      if (lost > 0) this.#lost.set(number, lost + (this.#lost.get(number) ?? 0));
+    }
+  }
+
   /**
    * Takes the result of a run of retention. `full` has the numbers of the consumers that would have lost
    * messages. If a command is lost, the next run repeats it.
    */
   markFull(full: ReadonlySet<number>): void {
     const { machine, isLeader, submit } = this.#options;
-    const { consumers, retention, appliedIndex } = machine();
+    const { consumers, retention, appliedIndex, clusterVersion } = machine();
     this.#checkedIndex = appliedIndex;
-    if (!isLeader() || (full.size === 0 && !retention.hasFullBacklog)) return;
-    for (const { number, isFull } of consumers.all())
-      if (isFull !== full.has(number)) submit({ kind: "mark-backlog", consumer: number, isFull: !isFull });
+    const losses = new Map(this.#lost);
+    this.#lost.clear();
+    if (!isLeader() || (full.size + losses.size === 0 && !retention.hasFullBacklog)) return;
+    for (const { number, isFull, kept } of consumers.all()) {
+      const lost = losses.get(number);
+      // A backlog that became full under an earlier cluster version is marked again, so that it stops growing.
+      const isUnbounded = isFull && kept === null && clusterVersion >= LATER_JOBS_SINCE;
+      if (isFull !== full.has(number) || isUnbounded || lost !== undefined)
+        submit({ kind: "mark-backlog", consumer: number, isFull: full.has(number), ...(lost && { lost }) });
+    }
   }
 
   /** Estimates the size of the backlogs again, if it can have changed enough to matter. */

@@ -21,6 +21,7 @@ import type {
 import type { SeriesStore } from "../../store/series-store.ts";
 import type { BacklogWatch } from "./backlog-watch.ts";
 import type { PostponedRemoval, RetentionPreview } from "./control.ts";
+import { GoneLetters, type GoneLettersOptions } from "./gone-letters.ts";
 import type { GracePeriod } from "./grace-period.ts";
 import type { HistoryForecast } from "./history-forecast.ts";
 import { NeededMessages } from "./needed-messages.ts";
@@ -42,7 +43,10 @@ export interface SessionLoss {
 
 export interface ReplicaMaintenanceOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
-  readonly store: RetentionStore & Pick<ErasableStore, "erase"> & Pick<SeriesStore, "summaries">;
+  readonly store: RetentionStore &
+    Pick<ErasableStore, "erase"> &
+    Pick<SeriesStore, "summaries"> &
+    GoneLettersOptions["store"];
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
    * node's wall-clock time.
@@ -56,10 +60,13 @@ export interface ReplicaMaintenanceOptions {
    */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
-  readonly rules: Pick<RuleKeeper, "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due">;
+  readonly rules: Pick<
+    RuleKeeper,
+    "wantsRound" | "beginRound" | "cutoffs" | "removedEarly" | "excess" | "due"
+  >;
   readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice" | "terms">;
   readonly sizeLimit: Pick<SizeLimit, "isExceeded" | "record" | "filesBytesMax">;
-  readonly backlogs: Pick<BacklogWatch, "wantsRound" | "markFull" | "estimate">;
+  readonly backlogs: Pick<BacklogWatch, "wantsRound" | "noteLaterJobs" | "markFull" | "estimate">;
   readonly forecast: Pick<HistoryForecast, "measure">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
@@ -109,6 +116,8 @@ const REST_MS_MAX = 30_000;
  * message writes and syncs a file, which would otherwise be a large part of a quiet node's disk writes.
  */
 const LONG_AGE = { fromMs: 86_400_000, stepMs: 120_000 } as const;
+/** How long a message stays after it has expired, so that a trace can still say what became of it. */
+const EXPIRED_KEPT_MS = 86_400_000;
 /** Retention runs ahead of its period only for this many new bytes, because each run syncs a file. */
 const OUTGROWN_BYTES = 1024 * 1024;
 /** Above this rate of messages, summaries are built only for charted topics and imported readings. */
@@ -130,6 +139,7 @@ export class ReplicaMaintenance {
   /** The size of the message files when retention last finished. */
   #retainedBytes = 0;
   readonly #removals = new EarlyRemovals();
+  readonly #goneLetters: GoneLetters;
   /**
    * The tail of the promise chain that runs retention and other work on the message files one task at a time.
    */
@@ -145,6 +155,12 @@ export class ReplicaMaintenance {
 
   constructor(options: ReplicaMaintenanceOptions) {
     this.#options = options;
+    const { replica, store, clock } = options;
+    this.#goneLetters = new GoneLetters({
+      machine: () => replica.machine,
+      store,
+      scheduler: clock.scheduler,
+    });
   }
 
   /**
@@ -345,7 +361,7 @@ export class ReplicaMaintenance {
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
-      onConsumerLoss: (loss) => onSessionLoss({ ...loss, sessions: 0 }),
+      onBacklogLoss: (loss) => onSessionLoss({ ...loss, sessions: 0 }),
     };
   }
 
@@ -357,11 +373,15 @@ export class ReplicaMaintenance {
   async #retain(occasion: "startup" | "periodic" | "reclaim"): Promise<void> {
     const { store, clock, rules, backlogs, onSessionLoss, onEarlyLoss } = this.#options;
     await this.#review();
+    // The search for gone and expired messages reads files, which would delay the startup.
+    const gone = occasion === "startup" ? null : await this.#goneLetters.find(rules.cutoffs());
     const { needed, policy } = this.#holders();
     const round = rules.beginRound(occasion === "startup");
     const { lost, lostMessages, qos0Trimmed, excess } = await store.retain({
       ...round,
       ...policy,
+      ...(gone !== null && { gone, expiredBeforeMs: round.cutoffOf(EXPIRED_KEPT_MS) }),
+      onLaterJobs: (lost) => backlogs.noteLaterJobs(lost, needed),
       cutoffOf: occasion === "periodic" ? inSteps(round.cutoffOf) : round.cutoffOf,
       onEarly: (all) => {
         const removals = all.filter(
@@ -372,7 +392,7 @@ export class ReplicaMaintenance {
       },
     });
     this.#options.onRetained?.();
-    if (!round.isByTopicOnly) backlogs.markFull(needed.losslessBelow(excess ?? []));
+    if (occasion !== "startup") backlogs.markFull(needed.losslessBelow(excess ?? []));
     if (lostMessages === 0) return;
     const sessions = needed.sessionsThatLose([...lost].filter(([id]) => !qos0Trimmed?.has(id)));
     onSessionLoss({ messages: lostMessages, topics: lost.size, sessions });
@@ -384,7 +404,7 @@ export class ReplicaMaintenance {
    */
   #holders(): {
     readonly needed: NeededMessages;
-    readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld">;
+    readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld" | "fullBacklog">;
   } {
     const { replica, clock } = this.#options;
     const { machine } = replica;
@@ -394,7 +414,12 @@ export class ReplicaMaintenance {
       return (topicId, holders) => needed.above(topicId, holders);
     };
     const hasHolders = machine.sessions.size + machine.shares.byNumber.size + machine.consumers.size > 0;
-    return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
+    const policy: Pick<RetentionPolicy, "holds" | "rankHeld" | "fullBacklog"> = {
+      holds,
+      rankHeld: (table) => needed.rank(table),
+      ...(machine.retention.hasFullBacklog && { fullBacklog: (topicId) => needed.fullBacklog(topicId) }),
+    };
+    return { needed, policy: hasHolders ? policy : {} };
   }
 }
 

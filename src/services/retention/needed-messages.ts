@@ -12,7 +12,7 @@ import type { BacklogCursor } from "../../state-machine/holdings.ts";
 import type { Machine } from "../../state-machine/machine.ts";
 import { eachFilter, lowestCursor } from "../../state-machine/sessions/session-backlog.ts";
 import type { Session } from "../../state-machine/sessions/session-view.ts";
-import type { HeldTable, Holders } from "../../store/retention-store.ts";
+import type { FullBacklog, HeldTable, Holders, LaterJobs } from "../../store/retention-store.ts";
 import { BacklogRanks, type Need } from "./backlog-ranks.ts";
 
 type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics" | "head">;
@@ -135,6 +135,11 @@ export class NeededMessages {
   readonly #ofLossless = new CursorIndex();
   /** The messages that wait for a permission. They are kept for consumers, but get no rank, so they go first. */
   readonly #ofWithheld = new CursorIndex();
+  /** The cursors of the consumers whose backlog is full. They are in the indexes above too. */
+  readonly #ofFull = new TopicTrie<BacklogCursor>();
+  /** All other consumers once more, including what they withhold. */
+  readonly #ofNotFull = { consumers: new CursorIndex(), lossless: new CursorIndex() };
+  readonly #includes: (cursor: BacklogCursor) => boolean;
   readonly #indexes = {
     sessions: this.#ofSessions,
     consumers: this.#ofConsumers,
@@ -147,8 +152,12 @@ export class NeededMessages {
     lossless: new Map(),
   };
 
-  /** `machine` is a function because installing a snapshot replaces the state machine instance. */
-  constructor(machine: () => Source, scheduler: Scheduler) {
+  /**
+   * `machine` is a function because installing a snapshot replaces the state machine instance. `includes` selects
+   * among the cursors of shared subscriptions and consumers.
+   */
+  constructor(machine: () => Source, scheduler: Scheduler, includes = (_: BacklogCursor): boolean => true) {
+    this.#includes = includes;
     this.#machine = machine;
     this.#scheduler = scheduler;
   }
@@ -177,9 +186,14 @@ export class NeededMessages {
     );
     await this.#scheduler.each(this.#otherCursors(), ([cursor, index]) => {
       const { filter, position, except, reader, isLossless, isWithheld } = cursor;
-      if (isWithheld && this.#wouldGo === null) return;
+      if ((isWithheld && this.#wouldGo === null) || !this.#includes(cursor)) return;
       this.#add(isWithheld ? this.#ofWithheld : index, NO_SESSION, filter, position - 1, except);
       if (isLossless) this.#add(this.#ofLossless, reader, filter, position - 1, except);
+      if (cursor.through !== undefined) this.#ofFull.add(filter, cursor);
+      else if (index === this.#ofConsumers) {
+        this.#add(this.#ofNotFull.consumers, NO_SESSION, filter, position - 1, except);
+        if (isLossless) this.#add(this.#ofNotFull.lossless, NO_SESSION, filter, position - 1, except);
+      }
     });
   }
 
@@ -199,6 +213,35 @@ export class NeededMessages {
       this.#aboves[holders].set(topicId, above);
     }
     return above;
+  }
+
+  /** See `RetentionPolicy.fullBacklog`. The jobs of several full backlogs are kept as one range. */
+  fullBacklog(topicId: number): FullBacklog | undefined {
+    const name = this.#machine().topics.byId(topicId)?.name ?? "";
+    const cursors = this.#fullCursors(name);
+    if (cursors.length === 0) return undefined;
+    const after = Math.min(...cursors.map(({ position }) => position - 1));
+    const ends = cursors.flatMap(({ position, through = 0 }) => (position <= through ? through : []));
+    const aboveIn = (index: CursorIndex): number =>
+      Math.min(...Array.from(index.matching(topicId, name), ({ above }) => above));
+    return {
+      after,
+      through: Math.max(after, ...ends),
+      consumersAbove: aboveIn(this.#ofNotFull.consumers),
+      losslessAbove: aboveIn(this.#ofNotFull.lossless),
+    };
+  }
+
+  /** Returns the numbers of the consumers with a full backlog that had yet to finish these messages. */
+  losersOf({ topicId, through }: LaterJobs): ReadonlySet<number> {
+    const cursors = this.#fullCursors(this.#machine().topics.byId(topicId)?.name ?? "");
+    return new Set(cursors.flatMap(({ position, reader }) => (position <= through ? reader : [])));
+  }
+
+  #fullCursors(topic: string): BacklogCursor[] {
+    return [...this.#ofFull.match(topic)].filter(
+      ({ except }) => !except?.some((filter) => filterMatches(filter, topic)),
+    );
   }
 
   /** Returns the number of sessions that lose messages, given the last removed position for each topic id. */

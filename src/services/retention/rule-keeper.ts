@@ -22,7 +22,6 @@ import type {
 import type { Machine, Topic } from "../../state-machine/machine.ts";
 import { RuleSet } from "../../state-machine/retention/rule-set.ts";
 import { checkRetentionChange } from "../../state-machine/retention/rules/rule-commands.ts";
-import type { ReadableStore } from "../../store/message-store.ts";
 import type {
   EarlyRemoval,
   RetentionLimits,
@@ -40,6 +39,7 @@ import type {
   RuleView,
   TopicRetention,
 } from "./control.ts";
+import { type CutoffOf, countOverdue, type GoneLettersOptions } from "./gone-letters.ts";
 import type { Excess, NodeRetentionLimits } from "./grace-period.ts";
 import type { HistoryForecast } from "./history-forecast.ts";
 import { assertImportQuota } from "./import-quota.ts";
@@ -61,7 +61,7 @@ export interface RuleKeeperOptions {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<RetentionStore, "survey" | "bytes" | "held"> & Pick<ReadableStore, "stats">;
+  readonly store: Pick<RetentionStore, "survey" | "bytes" | "held"> & GoneLettersOptions["store"];
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, so that all
    * nodes agree on a message's age.
@@ -195,6 +195,16 @@ export class RuleKeeper implements RetentionControl {
         this.#figures = figures;
         this.#reportBudgetUsage(uses);
       },
+    };
+  }
+
+  /** Returns the age limits by topic name. A preview passes other `rules`, or a topic with other settings. */
+  cutoffs(rules?: RuleSet, changed?: Pick<Topic, "name" | "retention">): CutoffOf {
+    const terms = this.#options.terms();
+    const { topics, retention } = this.#options.machine();
+    return (name) => {
+      const own = (name === changed?.name ? changed : topics.byName(name))?.retention ?? {};
+      return terms.cutoffOf(this.#limitsOf(own, (rules ?? retention.current).matching(name)[0], terms).ageMs);
     };
   }
 
@@ -338,7 +348,8 @@ export class RuleKeeper implements RetentionControl {
     ];
     const { ruled: topics, messages } = matched;
     const removes = isIdle ? NO_REMOVALS : removedBeyond(changed, unchanged);
-    return { previous, topics, messages, removes, warnings };
+    const letters = await this.#overdueUnder(this.cutoffs(next));
+    return { previous, topics, messages, removes: { ...removes, ...letters }, warnings };
   }
 
   async previewOwn(name: string, own: Retention): Promise<Removals> {
@@ -353,7 +364,13 @@ export class RuleKeeper implements RetentionControl {
       limits,
     ]);
     if (after === undefined) throw new JangadaError("not_ready", UNCOUNTED);
-    return removedBeyond(after, before);
+    const letters = await this.#overdueUnder(this.cutoffs(current, { name, retention: own }));
+    return { ...removedBeyond(after, before), ...letters };
+  }
+
+  #overdueUnder(cutoffs: CutoffOf): ReturnType<typeof countOverdue> {
+    const { machine, store, clock } = this.#options;
+    return countOverdue({ machine, store, scheduler: clock.scheduler }, this.cutoffs(), cutoffs);
   }
 
   previewRelease(release: BacklogRelease): Promise<Removals> {

@@ -14,7 +14,7 @@
  *     report   consumer revision endpoint reason
  *     receive  consumer topic flags message
  *     erase    prefix
- *     mark     consumer isFull
+ *     mark     consumer flags [lost]
  *
  * - `fill` and `lanes` add stored messages to the queue as jobs.
  * - `steer` retries or discards a job for an operator, and `bury` turns a failed job into a dead letter.
@@ -65,6 +65,9 @@ const REDRIVE = 1;
 const HAS_AS_OF = 2;
 /** The flag bits of an encoded `put` command are `REDRIVE` and this one. */
 const HAS_SKIPPED = 2;
+/** The flag bits of an encoded `mark` command. */
+const FULL = 1;
+const HAS_LOST = 2;
 
 export const PUT_CONSUMER_CODEC: CommandCodec<PutConsumerCommand> = {
   code: [FIRST_BYTE, 0],
@@ -190,11 +193,18 @@ export const STEER_JOB_CODEC: CommandCodec<SteerJobCommand> = {
 
 export const MARK_BACKLOG_CODEC: CommandCodec<MarkBacklogCommand> = {
   code: [FIRST_BYTE, 11],
-  write(writer, { consumer, isFull }) {
+  write(writer, { consumer, isFull, lost }) {
     writer.varint(consumer);
-    writer.byte(Number(isFull));
+    writer.byte((isFull ? FULL : 0) | (lost === undefined ? 0 : HAS_LOST));
+    if (lost !== undefined) writer.varint(lost);
   },
-  read: (reader) => ({ kind: "mark-backlog", consumer: reader.varint(), isFull: reader.flag() }),
+  read(reader) {
+    const consumer = reader.varint();
+    const flags = reader.byte();
+    if (flags >= 2 * HAS_LOST) throw reader.malformed("unknown flag");
+    const lost = (flags & HAS_LOST) !== 0 && { lost: reader.varint() };
+    return { kind: "mark-backlog", consumer, isFull: (flags & FULL) !== 0, ...lost };
+  },
 };
 
 function writePut(writer: ByteWriter, command: PutConsumerCommand): void {

@@ -281,11 +281,13 @@ export interface ReportPushCommand extends OfConsumer {
 
 /**
  * Reports that a consumer's backlog has reached its limit on the leader's disk, or has room again. While it is
- * full, publishes to the consumer's topics are refused. Added in cluster version 12.
+ * full, publishes to the consumer's topics are refused if their publishers can be told. Added in cluster version 12.
  */
 export interface MarkBacklogCommand extends OfConsumer {
   readonly kind: "mark-backlog";
   readonly isFull: boolean;
+  /** How many of its jobs retention has removed since the last report. Added in cluster version 13. */
+  readonly lost?: number;
 }
 
 export interface DeleteConsumerCommand extends OfConsumer {

@@ -17,7 +17,7 @@ export function* cursorsOf(
   isLossless: boolean,
   nowMs: number,
 ): Iterable<BacklogCursor> {
-  const { number: reader, settings, permissions, withholds, isUnauthorized, backlog } = consumer;
+  const { number: reader, settings, permissions, withholds, isUnauthorized, backlog, kept } = consumer;
   const { filters, user } = settings;
   let position = backlog === null ? Number.POSITIVE_INFINITY : backlog.after + 1;
   let dead = consumer.letters.cursor + 1;
@@ -33,15 +33,14 @@ export function* cursorsOf(
     const except = topics.except.length > 0 && { except: topics.except };
     return topics.filters.map((filter) => ({ filter, position: from, reader, user, ...except, ...kind }));
   };
+  const ofJobs = { isLossless, ...(kept !== null && { through: kept.jobsThrough }) };
   const all = { filters, except: NO_FILTERS };
   const hasWorker = isServed(consumer, nowMs);
   const keepsWithheld = isUnauthorized || nowMs - permissions.withdrawnAtMs < WITHHELD_KEPT_MS;
-  if (!withholds || !permissions.isLimited) yield* cursors(all, position, { isLossless });
+  if (!withholds || !permissions.isLimited) yield* cursors(all, position, ofJobs);
   else if (isUnauthorized) yield* cursors(all, position, WITHHELD);
   else {
-    yield* cursors(permissions.readable(filters, hasWorker ? NO_FILTERS : undefined), position, {
-      isLossless,
-    });
+    yield* cursors(permissions.readable(filters, hasWorker ? NO_FILTERS : undefined), position, ofJobs);
     const { tracked } = permissions;
     const topics = tracked === null ? all : { ...tracked, filters: intersection(filters, tracked.filters) };
     if (backlog !== null && keepsWithheld) yield* cursors(topics, backlog.after + 1, WITHHELD);
@@ -50,8 +49,9 @@ export function* cursorsOf(
     const filter = consumer.nameOf(topicId);
     if (filter === undefined) continue;
     const isDeliverable = hasWorker ? permissions.ofUser.mayRead(filter) : !consumer.awaitsPermission(filter);
-    if (isDeliverable) yield { filter, position: from, reader, user, isLossless };
+    if (isDeliverable) yield { filter, position: from, reader, user, ...ofJobs };
     else if (keepsWithheld) yield { filter, position: from, reader, user, ...WITHHELD };
   }
-  yield { filter: consumer.deadTopic, position: dead, reader, user, isLossless };
+  const ofLetters = { isLossless, ...(kept !== null && { through: kept.lettersThrough }) };
+  yield { filter: consumer.deadTopic, position: dead, reader, user, ...ofLetters };
 }

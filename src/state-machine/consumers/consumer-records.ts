@@ -5,8 +5,8 @@
  *
  * Each consumer has one main record, with its settings, read positions and counters:
  *
- *     c/<number>         name createdAtMs settings revision status owner downSinceMs lostAtMs hasError
- *                        [message atMs] cursor newest
+ *     c/<number>         name createdAtMs settings revision status [jobsThrough lettersThrough] owner
+ *                        downSinceMs lostAtMs hasError [message atMs] cursor newest
  *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber
  *                        (jobs | aside) count pull... [bridge]
  *
@@ -25,7 +25,8 @@
  *
  * Format version 10 adds `history` (queue-history.ts) after `aside`. `status` has the flags `PAUSED` and, from
  * cluster version 12, `FULL`. Format version 12 adds `permissions` (consumer-permissions.ts) after `history`, and
- * `denied` to each pull. Format version 13 adds the count `skipped` after `dead`.
+ * `denied` to each pull. Format version 13 adds the count `skipped` after `dead`. From cluster version 13, the
+ * flag `KEEPS` says that two positions follow `status`.
  *
  * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
  * the broker process that pushes the jobs or holds that request; an empty `node` means none:
@@ -82,6 +83,7 @@ const WITHHELD = 0x80;
 /** The flag bits of a consumer's `status`. */
 const PAUSED = 0x01;
 const FULL = 0x02;
+const KEEPS = 0x04;
 
 export const JOB_PAGE_PREFIX = "j/";
 
@@ -174,7 +176,7 @@ function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
 }
 
 function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
-  const { lastError, table, pulls, letters, setsAside, history, permissions } = consumer;
+  const { lastError, table, pulls, letters, setsAside, history, permissions, kept } = consumer;
   const hasSkipped = consumer.counts.skipped > 0;
   const hasPermissions = hasSkipped || !permissions.isEmpty || pulls.some(({ denied }) => denied.length > 0);
   if (hasSkipped) writer.byte(RECORD_VERSION_SKIPPED);
@@ -184,7 +186,8 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   writer.varint(consumer.createdAtMs);
   writeConsumerSettings(writer, consumer.settings);
   writer.varint(consumer.revision);
-  writer.byte((consumer.isPaused ? PAUSED : 0) | (consumer.isFull ? FULL : 0));
+  writer.byte((consumer.isPaused ? PAUSED : 0) | (consumer.isFull ? FULL : 0) | (kept === null ? 0 : KEEPS));
+  if (kept !== null) for (const position of [kept.jobsThrough, kept.lettersThrough]) writer.varint(position);
   writeOwner(writer, consumer.owner);
   writer.varint(consumer.downSinceMs);
   writer.varint(consumer.lostAtMs);
@@ -245,9 +248,11 @@ export function decodeConsumer(
   const consumer = create(made);
   consumer.revision = reader.varint();
   const status = reader.byte();
-  if (status >= 2 * FULL) throw reader.malformed("unknown flag");
+  if (status >= 2 * KEEPS) throw reader.malformed("unknown flag");
   consumer.isPaused = (status & PAUSED) !== 0;
   consumer.isFull = (status & FULL) !== 0;
+  if ((status & KEEPS) !== 0)
+    consumer.kept = { jobsThrough: reader.varint(), lettersThrough: reader.varint() };
   consumer.owner = readOwner(reader);
   consumer.downSinceMs = reader.varint();
   consumer.lostAtMs = reader.varint();

@@ -104,6 +104,7 @@ export class ConsumerState implements Consumer {
   settings: ConsumerSettings;
   isPaused = false;
   isFull = false;
+  kept: Consumer["kept"] = null;
   owner: SessionOwner | null = null;
   downSinceMs = 0;
   link: Consumer["link"] = null;
@@ -299,6 +300,10 @@ export class ConsumerState implements Consumer {
 
   job(number: number): ConsumerJob | undefined {
     return this.table.get(number);
+  }
+
+  jobs(): Iterable<ConsumerJob> {
+    return this.table.all();
   }
 
   jobAt(position: number): ConsumerJob | undefined {

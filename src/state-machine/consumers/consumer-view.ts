@@ -14,7 +14,7 @@ import {
   isConsumerName,
   isTopicFilter,
 } from "../../base/topic-names/topic-name.ts";
-import type { PositionRange } from "../dead-letters/dead-letters.ts";
+import type { DeadLetters, PositionRange } from "../dead-letters/dead-letters.ts";
 import type { SessionOwner } from "../effects.ts";
 import type { BacklogCursor } from "../holdings.ts";
 import type { QueueHistoryView } from "../queue-history.ts";
@@ -99,6 +99,13 @@ export interface Consumer {
   /** Whether the consumer's backlog has reached its limit, so that publishes to its topics are refused. */
   readonly isFull: boolean;
   /**
+   * The last positions of the jobs and dead letters that a full backlog keeps beyond their retention. These are the
+   * ones that it had when it became full, and the dead letters that are made of them. It is `null` unless the backlog
+   * is full, and before cluster version 13.
+   */
+  readonly kept: { readonly jobsThrough: number; readonly lettersThrough: number } | null;
+  readonly letters: Readonly<Pick<DeadLetters, "cursor" | "settled">>;
+  /**
    * Whether the user that the consumer runs as may read none of the consumer's topic filters. The undelivered
    * messages are kept until a permission is granted.
    */
@@ -152,6 +159,8 @@ export interface Consumer {
   mayWrite(topic: string): boolean;
   jobs(): Iterable<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
+  /** Returns the unfinished jobs, including the placeholders in `bookmarks`. */
+  jobs(): Iterable<ConsumerJob>;
   /** Returns the unfinished job for the message at `position`, if there is one. It scans the whole table. */
   jobAt(position: number): ConsumerJob | undefined;
   readonly history: QueueHistoryView;

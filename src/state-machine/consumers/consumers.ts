@@ -199,6 +199,7 @@ export class Consumers {
   setFull(consumer: ConsumerState, isFull: boolean): void {
     this.#listen(consumer, false);
     consumer.isFull = isFull && this.isLossless(consumer);
+    if (!consumer.isFull) consumer.kept = null;
     this.#listen(consumer, true);
   }
 

@@ -20,7 +20,7 @@ export type SharedMemberView = Readonly<
 
 export interface GroupLettersView {
   readonly letters: Readonly<
-    Pick<DeadLetters, "cursor" | "redrivenThrough" | "redrive" | "floor" | "isDead" | "isSettled">
+    Pick<DeadLetters, "cursor" | "settled" | "redrivenThrough" | "redrive" | "floor" | "isDead" | "isSettled">
   >;
   readonly counts: { readonly buried: number; readonly dead: number };
   readonly dying: ReadonlyMap<number, DyingMessage>;

@@ -19,8 +19,11 @@ import {
   type StorePorts,
 } from "../messages/segments/segment-catalog.ts";
 import { SuspectSegments } from "../messages/segments/suspects.ts";
+import type { Hole } from "../repairs.ts";
+import type { LaterJobs } from "../retention-store.ts";
 import { type CompressedLayout, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.ts";
 import { type Copy, writeCopy } from "./copy.ts";
+import { type Omissions, omissionOf } from "./omissions.ts";
 import { visitTopics } from "./segment-usage.ts";
 
 /** The number of bytes read at a time from a segment that is being copied. */
@@ -50,22 +53,23 @@ export interface CopyJob extends MessageSegmentHeader, CompressedLayout {
   readonly letters?:
     | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
     | undefined;
-  /**
-   * The QoS 0 messages to leave out of the new segment file: for each topic id, those up to the given
-   * position. Ignored if the new file is not compressed, or if this copy also erases dead letters
-   * (`letters`).
-   */
-  readonly qos0Through?: ReadonlyMap<number, number> | undefined;
+  /** The messages to leave out. Ignored if the new file is not compressed, or if `letters` is set. */
+  readonly omissions?: Omissions | undefined;
 }
 
 /**
- * What one topic lost while segments were copied, because QoS 0 messages were dropped or dead letters were
- * erased. Messages that retention had already removed are not counted.
+ * What one topic lost while segments were copied, because messages were omitted or dead letters were erased.
+ * Messages that retention had already removed are not counted.
  */
 interface Removed {
-  readonly messages: number;
-  readonly bytes: number;
-  readonly lastPosition: number;
+  messages: number;
+  bytes: number;
+  /** The position of the last omitted message. */
+  lastPosition: number;
+  /** The position of the last omitted message that an offline session may have been waiting for, or 0. */
+  lastLost: number;
+  /** The messages that were omitted from a backlog (`Omissions.held`). */
+  held?: LaterJobs;
 }
 
 export interface Copied {
@@ -75,7 +79,7 @@ export interface Copied {
   readonly segment: Omit<SealedSegment, "marks"> | null;
   readonly topicIds: Uint32Array;
   /**
-   * The QoS 0 messages and dead-letter payloads that were left out of the new segment, as counts by topic id.
+   * The messages and dead-letter payloads that were left out of the new segment, as counts by topic id.
    * Messages that retention had already removed are not counted.
    */
   readonly removed: ReadonlyMap<number, Removed>;
@@ -118,37 +122,56 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
 
 /**
  * Returns the transformation to apply to each message while segments are copied, if there is one. It either
- * erases the content of dead letters or drops QoS 0 messages. It counts what it removes in `removed`, by
+ * erases the content of dead letters or omits messages. It counts what it removes in `removed`, by
  * topic id.
  */
-function editOf({ letters, qos0Through }: CopyJob, removed: Map<number, Removed>): Edit | undefined {
-  const note = ({ topic, payload, position }: StoredMessage, count: 0 | 1): void => {
-    const { messages = 0, bytes = 0 } = removed.get(topic.id) ?? {};
-    removed.set(topic.id, {
-      messages: messages + count,
-      bytes: bytes + payload.length,
-      lastPosition: position,
-    });
+function editOf({ letters, omissions }: CopyJob, removed: Map<number, Removed>): Edit | undefined {
+  const note = ({ topic, payload }: StoredMessage): Removed => {
+    const ofTopic = removed.getOrInsert(topic.id, { messages: 0, bytes: 0, lastPosition: 0, lastLost: 0 });
+    ofTopic.bytes += payload.length;
+    return ofTopic;
   };
   if (letters !== undefined) {
     return {
       topics: letters.topics,
       of(letter) {
         const left = eraseDeadLetterIfDeleted(letter, letters.deleted);
-        if (left !== letter) note(letter, 0);
+        if (left !== letter) note(letter);
         return left;
       },
     };
   }
-  if (qos0Through === undefined) return undefined;
+  if (omissions === undefined) return undefined;
   return {
-    topics: new Map(Array.from(qos0Through.keys(), (id) => [id, ""])),
+    topics: new Map([...omissions.held.keys(), ...omissions.gone.keys()].map((id) => [id, ""])),
     of(message) {
-      if (message.qos > 0 || message.position > (qos0Through.get(message.topic.id) ?? 0)) return message;
-      note(message, 1);
+      const reason = omissionOf(omissions, message);
+      if (reason === null) return message;
+      const { topic, position, qos } = message;
+      const ofTopic = note(message);
+      ofTopic.messages += 1;
+      ofTopic.lastPosition = position;
+      if (qos > 0 && reason !== "unneeded") ofTopic.lastLost = position;
+      if (reason !== "held") return null;
+      const { after = position - 1, messages = 0 } = ofTopic.held ?? {};
+      ofTopic.held = { topicId: topic.id, after, through: position, messages: messages + 1 };
       return null;
     },
   };
+}
+
+/**
+ * Returns the holes through which readers learn of the messages that a copy has omitted. Each begins where its
+ * topic's omissions do, so that it can be merged with those of earlier copies.
+ */
+export function holesOf({ removed }: Copied, omissions: Omissions | undefined): Hole[] {
+  return [...removed].flatMap(([topicId, { messages, lastPosition, lastLost }]) => {
+    const after = omissions?.gone.has(topicId) ? 0 : (omissions?.held.get(topicId)?.after ?? 0);
+    return [
+      ...(lastLost > 0 ? [{ topicId, after, through: lastLost, messages }] : []),
+      ...(lastPosition > lastLost ? [{ topicId, after, through: lastPosition, messages: 0 }] : []),
+    ];
+  });
 }
 
 function copyLiveBlocks(

@@ -3,10 +3,12 @@
  * retention but a session, shared subscription or consumer still needs it.
  */
 
+import type { PositionRange } from "../../state-machine/dead-letters/dead-letters.ts";
 import { type BlockEntry, diskBytesOf } from "../messages/format/block.ts";
 import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
 import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
 import type { HeldTable, Holders, RetentionPolicy } from "../retention-store.ts";
+import type { HeldOmission } from "./omissions.ts";
 import type { Qos0Scans, ScanRange } from "./qos0-scan.ts";
 import { visitTopics } from "./segment-usage.ts";
 
@@ -48,6 +50,11 @@ export interface HeldRange {
   readonly consumersAbove: number;
   /** A lossless consumer needs the messages after this position, so none of them may be dropped. */
   readonly losslessAbove: number;
+  /**
+   * The older messages that stay for a full backlog, if there are any. Nobody needs those from there to `above`, and
+   * the topic can lose messages only through a rewrite.
+   */
+  readonly pinned?: PositionRange;
 }
 
 export interface HeldExcess {
@@ -62,23 +69,13 @@ export interface HeldExcess {
   readonly mayRemoveQos0: boolean;
 }
 
-/**
- * QoS 0 messages that have to go, but are stored among messages that an offline session still needs.
- * Retention removes only a topic's oldest messages, so these are dropped by compacting their segments.
- */
-export interface Qos0Removal {
-  /** Maps a topic id to the position up to which its QoS 0 messages are removed. */
-  readonly through: Map<number, number>;
-  /** Maps a topic id to the position above which the removal is a loss for a consumer, if it is one. */
-  readonly lostAbove: ReadonlyMap<number, number>;
-  /** Maps a segment number to the estimated disk bytes of the messages to remove from it. */
-  readonly bytes: ReadonlyMap<number, number>;
-}
-
 interface HeldCuts {
   /** Maps a topic id to the position up to which the topic loses everything. */
   readonly cuts: ReadonlyMap<number, number>;
-  readonly qos0: Qos0Removal;
+  /** What has to go from between needed messages, by topic id. */
+  readonly omissions: Map<number, HeldOmission>;
+  /** Maps a segment number to the estimated disk bytes of those messages in it. */
+  readonly omittedBytes: ReadonlyMap<number, number>;
   /** Maps a topic id to the last position that was chosen, if a lossless consumer keeps it from going. */
   readonly kept: ReadonlyMap<number, number>;
 }
@@ -92,13 +89,13 @@ interface Measured {
    */
   readonly worths: readonly number[];
   /**
-   * The bytes of QoS 0 messages that are past retention and that no session or consumer needs, by segment
+   * The bytes of messages that are past retention and that no session or consumer needs, by segment
    * number. They are counted separately from the messages that are still needed, because they are dropped
    * first.
    */
-  readonly qos0Bytes: ReadonlyMap<number, number>;
+  readonly unneededBytes: ReadonlyMap<number, number>;
   /**
-   * By how many bytes the backlogs of sessions and consumers still exceed their disk limit once the QoS 0
+   * By how many bytes the backlogs of sessions and consumers still exceed their disk limit once the
    * messages that nobody needs are removed.
    */
   readonly excessBytes: number;
@@ -107,8 +104,8 @@ interface Measured {
 /**
  * Decides which unread messages to drop when the backlogs of sessions and consumers exceed their disk limit.
  *
- * QoS 0 messages that would not be delivered anyway go first. If that is not enough, the callback `rank`
- * chooses among the other messages.
+ * Messages that nobody would receive go first, such as those with QoS 0. If that is not enough, the callback
+ * `rank` chooses among the others.
  */
 export async function cutsOfHeld(
   parts: HeldParts,
@@ -121,31 +118,49 @@ export async function cutsOfHeld(
   const chosen = mustCut ? await cutsByRank(parts.catalog, measured, rank) : null;
   const cuts = new Map<number, number>();
   const kept = new Map<number, number>();
-  const through = new Map<number, number>();
-  const lostAbove = new Map<number, number>();
+  const omissions = new Map<number, HeldOmission>();
   const ranges: HeldRange[] = [];
   await parts.catalog.scheduler.each(excess.ranges, (range) => {
-    const { id } = range.state.ref;
+    const { state, pinned } = range;
+    const { id } = state.ref;
     const ofSessions = Math.min(chosen?.sessions.get(id) ?? 0, range.through);
     const ofConsumers = Math.min(chosen?.consumers.get(id) ?? 0, range.through);
-    if (Math.max(ofSessions, ofConsumers) > range.losslessAbove)
+    if (Math.max(ofSessions, ofConsumers) > (pinned?.after ?? range.losslessAbove))
       kept.set(id, Math.max(ofSessions, ofConsumers));
+    // A full backlog stays full while the scan is unfinished. Otherwise it would keep all jobs that came since.
+    else if (pinned !== undefined && measured.excessBytes > 0 && !mustCut) kept.set(id, pinned.through);
     const consumerCut = Math.min(ofConsumers, range.losslessAbove);
     // Consumers lose everything up to the first message that a session needs, and only QoS 0 after it.
     const cut = Math.max(
+      range.above,
       Math.min(ofSessions, range.losslessAbove),
       Math.min(consumerCut, range.sessionsAbove),
     );
-    if (cut > range.above) cuts.set(id, cut);
+    if (cut > range.above && pinned === undefined) cuts.set(id, cut);
     const losesQos0 = excess.mayRemoveQos0 && consumerCut > Math.max(cut, range.consumersAbove);
-    if (losesQos0) lostAbove.set(id, range.consumersAbove);
-    const left = losesQos0 ? { ...range, consumersAbove: consumerCut } : range;
-    if (left.consumersAbove > range.above) through.set(id, left.consumersAbove);
+    let left = losesQos0 ? { ...range, consumersAbove: consumerCut } : range;
+    if (pinned !== undefined && cut > range.above) left = startingAbove(left, cut);
+    const lostAbove = left.above > range.above ? range.above : range.consumersAbove;
+    const qos0 = { qos0Through: left.consumersAbove, lostAbove };
+    if (pinned !== undefined) omissions.set(id, { after: pinned.through, through: cut, ...qos0 });
+    else if (left.consumersAbove > range.above) omissions.set(id, { after: 0, through: 0, ...qos0 });
     ranges.push(left);
   });
-  // Measure again to find the segments with the QoS 0 messages that consumers lose. The scans are cached.
-  const { qos0Bytes } = lostAbove.size > 0 ? await measure(parts, { ...excess, ranges }) : measured;
-  return { cuts, kept, qos0: { through, lostAbove, bytes: qos0Bytes } };
+  // Measure again to find the segments with the messages that backlogs lose in a rewrite. The scans are cached.
+  const hasLoss = ranges.some((range, at) => range !== excess.ranges[at]);
+  const { unneededBytes } = hasLoss ? await measure(parts, { ...excess, ranges }) : measured;
+  return { cuts, kept, omissions, omittedBytes: unneededBytes };
+}
+
+/** Returns the part of a range that lies above the position `above`. */
+export function startingAbove(range: HeldRange, above: number): HeldRange {
+  const clamp = (position: number): number => Math.min(range.through, Math.max(above, position));
+  return {
+    ...range,
+    above,
+    sessionsAbove: clamp(range.sessionsAbove),
+    consumersAbove: clamp(range.consumersAbove),
+  };
 }
 
 /** Returns the last position to drop from each row of the table, by the row's holders and topic id. */
@@ -195,7 +210,9 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
     new Map(ranges.filter(isHeld).map(({ state: { ref } }) => [ref.id, topicIds.push(ref.id) - 1]));
   const rows = {
     sessions: addRows(({ sessionsAbove, through }) => sessionsAbove < through),
-    consumers: addRows(({ consumersAbove, through }) => consumersAbove < through),
+    consumers: addRows(
+      ({ consumersAbove, through, pinned }) => consumersAbove < through || pinned !== undefined,
+    ),
   };
   const byTopic = new Map(ranges.map((range) => [range.state.ref.id, range]));
   const spansMax = Math.min(SPANS_MAX, Math.max(SPANS_MIN, Math.floor(CELLS_MAX / topicIds.length)));
@@ -204,7 +221,7 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
   const bytes = new Float64Array(topicIds.length * spans);
   const ends: number[] = [];
   const worths: number[] = [];
-  const qos0Bytes = new Map<number, number>();
+  const unneededBytes = new Map<number, number>();
   let freedBytes = 0;
   for (let span = 0; span < spans; span += 1) {
     let counted = 0;
@@ -219,7 +236,7 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
       };
       const unneeded = await measureSegment(parts, part.segment, { byTopic, mayRemoveQos0 }, addNeeded);
       const freed = unneeded === 0 ? 0 : (part.bytes * unneeded) / (needed + unneeded);
-      qos0Bytes.set(part.segment.number, unneeded);
+      unneededBytes.set(part.segment.number, unneeded);
       freedBytes += freed;
       counted += needed;
       onDisk += part.bytes - freed;
@@ -228,13 +245,13 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
     worths.push(counted === 0 ? 0 : onDisk / counted);
   }
   const table = { topicIds, sessionRows: rows.sessions.size, ends, bytes };
-  return { table, worths, qos0Bytes, excessBytes: excessBytes - Math.ceil(freedBytes) };
+  return { table, worths, unneededBytes, excessBytes: excessBytes - Math.ceil(freedBytes) };
 }
 
 /**
  * Measures the messages in a segment that are past their retention, but are kept for sessions or consumers.
  * `byTopic` gives their positions in each topic. Reports the bytes that still have to be delivered to
- * `addNeeded`. Returns the remaining bytes, which are QoS 0 messages that nobody will receive.
+ * `addNeeded`. Returns the remaining bytes, which are messages that nobody will receive.
  */
 async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,
@@ -243,10 +260,15 @@ async function measureSegment(
   addNeeded: (holders: RowHolders, topicId: number, bytes: number) => void,
 ): Promise<number> {
   const mixed = new Map<number, ScanRange & { readonly consumerBytes: number }>();
+  let unneeded = 0;
   const visit = (id: number, blocks: readonly BlockEntry[]): void => {
     const range = byTopic.get(id);
     if (range === undefined) return;
-    const { state, sessionsAbove: above, consumersAbove, through } = range;
+    const { state, sessionsAbove: above, consumersAbove, through, pinned } = range;
+    if (pinned !== undefined) {
+      addNeeded("consumers", id, bytesBetween(blocks, pinned.after, pinned.through));
+      unneeded += bytesBetween(blocks, pinned.through, range.above);
+    }
     addNeeded("consumers", id, bytesBetween(blocks, range.above, above));
     const diskBytes = bytesBetween(blocks, above, through);
     if (diskBytes === 0) return;
@@ -260,7 +282,6 @@ async function measureSegment(
     return qos0Scans.measure(segment, handle, mixed);
   });
   const ratioOf = await catalog.suspects.unlessDamaged(reading);
-  let unneeded = 0;
   await catalog.scheduler.each(mixed, ([id, { diskBytes, consumerBytes }]) => {
     const qos0Ratio = ratioOf?.(id) ?? 0;
     addNeeded("sessions", id, diskBytes * (1 - qos0Ratio));

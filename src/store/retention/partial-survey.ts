@@ -25,7 +25,7 @@ class PartialUsage extends SegmentUsage {
  * caller must pause the writing of messages to disk meanwhile.
  */
 export async function surveyTopics(
-  { catalog, table: whole, recent, qos0Scans }: Segments & { readonly recent: RecentMessages },
+  { catalog, table: whole, recent, qos0Scans, expiries }: Segments & { readonly recent: RecentMessages },
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
 ): Promise<RetentionSurvey[]> {
@@ -36,7 +36,7 @@ export async function surveyTopics(
     const copy = table.found(id);
     if (copy !== undefined) Object.assign(copy, whole.get(id));
   });
-  const segments = { catalog, table, qos0Scans, usage: new PartialUsage(catalog, table, recent) };
+  const segments = { catalog, table, qos0Scans, expiries, usage: new PartialUsage(catalog, table, recent) };
   const surveys: RetentionSurvey[] = [];
   for (const limits of all) {
     const round = new RetentionRound(segments, {

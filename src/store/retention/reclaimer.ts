@@ -7,7 +7,7 @@ import { writeAtomically } from "../../../common/disk.ts";
 import type { Erasure, ErasureStep } from "../erasable-store.ts";
 import { diskError, storeFileName } from "../messages/format/segment-format.ts";
 import { encodeTrims, type Trims, withDropped } from "../messages/format/trims.ts";
-import { isLive, withoutCovered } from "../messages/memory/holes.ts";
+import { isLive, mergedHoles } from "../messages/memory/holes.ts";
 import type { TrimsFile } from "../messages/recovery/recovery.ts";
 import type { Hole } from "../repairs.ts";
 import type {
@@ -21,8 +21,9 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../retention-store.ts";
-import type { Qos0Removal } from "./held-cuts.ts";
+import { ExpirySweep } from "./expiry-sweep.ts";
 import { backlogBytes, historyStats } from "./history-stats.ts";
+import { OmissionChoice, type PendingOmissions } from "./omission-choice.ts";
 import { surveyTopics } from "./partial-survey.ts";
 import { Qos0Scans } from "./qos0-scan.ts";
 import { RetentionRound } from "./retention.ts";
@@ -38,7 +39,8 @@ const NO_HISTORY: HistoryStats = {
 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
-export interface ReclaimerParts extends Omit<RewriteParts, "qos0Scans" | "record" | "drop" | "saveCounts"> {
+export interface ReclaimerParts
+  extends Omit<RewriteParts, "qos0Scans" | "expiries" | "omissionChoice" | "record" | "drop" | "saveCounts"> {
   /** The cache that speeds up startup. Its counts must follow every removal. */
   readonly cache: {
     forget(topicId: number): void;
@@ -57,11 +59,8 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #lastRewrite: RewriteRound | null = null;
-  /**
-   * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
-   * them. The next compaction drops them from the segment files.
-   */
-  #qos0Removal: Qos0Removal | null = null;
+  /** What the last round of retention has left for the next rewrite, and whom to tell what full backlogs lose by it. */
+  #pending: ({ readonly omissions: PendingOmissions } & Pick<RetentionPolicy, "onLaterJobs">) | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, trimsFile: TrimsFile) {
@@ -71,6 +70,8 @@ export class Reclaimer {
       ...parts,
       saveCounts: () => parts.cache.saveCounts(this.trimsFile.number),
       qos0Scans: new Qos0Scans(parts.catalog.scheduler),
+      expiries: new ExpirySweep(parts.table, parts.catalog.scheduler),
+      omissionChoice: new OmissionChoice(parts),
       drop,
       record: (holes, dropped) => this.record(holes, dropped),
     };
@@ -175,15 +176,16 @@ export class Reclaimer {
     const round = new RewriteRound(this.#parts, policy, this.#lastRewrite);
     this.#lastRewrite = round;
     this.hasWork = false;
-    const qos0Removal = this.#qos0Removal;
-    this.#qos0Removal = null;
+    const pending = this.#pending;
+    this.#pending = null;
     try {
-      await round.run(qos0Removal);
+      await round.run(pending?.omissions ?? null);
       this.held = await usage.held(this.#spared);
     } catch (error) {
       if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error))
         throw diskError(error, "rewriting messages");
     }
+    pending?.onLaterJobs?.(round.laterJobs);
     this.hasWork ||= round.isUnfinished;
     await this.saveCache();
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
@@ -247,7 +249,7 @@ export class Reclaimer {
 
   async #carryOut(
     round: RetentionRound,
-    { onEarly, onMeasured, isByTopicOnly }: RetentionPolicy,
+    { onEarly, onMeasured, onLaterJobs, isByTopicOnly }: RetentionPolicy,
   ): Promise<void> {
     const { catalog, writer, remove } = this.#parts;
     const { plan } = round;
@@ -263,7 +265,8 @@ export class Reclaimer {
     if (drops.size > 0) catalog.drop(drops);
     remove(needless);
     this.#spared = round.held;
-    this.#qos0Removal = round.qos0Removal;
+    this.#pending = { omissions: round.omissions, ...(onLaterJobs && { onLaterJobs }) };
+    onLaterJobs?.([...round.laterJobs.values()]);
     const early = round.early();
     if (early.length > 0) onEarly?.(early);
     if (!isByTopicOnly) onMeasured?.(round.rules);
@@ -284,7 +287,7 @@ export class Reclaimer {
     const { catalog, table } = this.#parts;
     const before = this.trimsFile;
     const drops = withDropped(before.trims, dropped);
-    const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
+    const lost = mergedHoles(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
     const backlogFloors = table.backlogFloors(moved, onlyQos0);
     const trims: Trims = { floors: table.floors(moved), lost, backlogFloors, ...drops };

@@ -20,24 +20,30 @@ import type { Segment, SegmentCatalog } from "../messages/segments/segment-catal
 import type {
   Capacities,
   EarlyRemoval,
+  FullBacklog,
   HoldAbove,
+  LaterJobs,
   RetentionOutcome,
   RetentionPolicy,
   RetentionRuleStats,
 } from "../retention-store.ts";
 import type { SegmentDiskUsage } from "./disk-usage.ts";
 import { type EvictionPool, evict } from "./eviction.ts";
-import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.ts";
+import type { ExpirySweep } from "./expiry-sweep.ts";
+import { cutsOfHeld, type HeldExcess, type HeldRange, startingAbove } from "./held-cuts.ts";
+import type { PendingOmissions } from "./omission-choice.ts";
+import { type HeldOmission, isGone } from "./omissions.ts";
 import type { Qos0Scans } from "./qos0-scan.ts";
 import { isWasteful } from "./rewrite-choice.ts";
 import { bytesByAccount, liveBytes, type SegmentUsage } from "./segment-usage.ts";
-import { TrimPlan, type TrimPredicate } from "./trim-plan.ts";
+import { type Portion, TrimPlan, type TrimPredicate } from "./trim-plan.ts";
 
 export interface Segments {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly usage: SegmentUsage;
   readonly qos0Scans: Qos0Scans;
+  readonly expiries: ExpirySweep;
 }
 
 export class RetentionRound implements RetentionOutcome {
@@ -50,11 +56,8 @@ export class RetentionRound implements RetentionOutcome {
    * sessions. Those sessions would not receive such messages anyway, so they are not told of a loss.
    */
   readonly qos0Trimmed = new Set<number>();
-  /**
-   * The QoS 0 messages that the next compaction should drop from the backlogs of offline sessions, which will
-   * not receive them. It is `null` unless those backlogs exceed their disk limit.
-   */
-  qos0Removal: Qos0Removal | null = null;
+  /** What the planned removals take from consumers whose backlog is full, by topic id. */
+  readonly laterJobs = new Map<number, LaterJobs>();
   /**
    * The disk bytes that are kept only because sessions or shared subscriptions still need them. They are
    * split by kind of topic: evicted first (`ordinary`), evicted last (`protected`), or with a separate disk
@@ -75,6 +78,8 @@ export class RetentionRound implements RetentionOutcome {
    */
   #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
 
+  /** What the next rewrite should omit from the backlogs. It is empty unless they exceed their disk limit. */
+  #omitted = { held: new Map<number, HeldOmission>(), bytes: new Map() as ReadonlyMap<number, number> };
   /** The limits that `RetentionLimits.capacities` gave for this round, or `null` if it was not asked. */
   #capacities: Capacities | null = null;
 
@@ -83,6 +88,12 @@ export class RetentionRound implements RetentionOutcome {
     this.#policy = policy;
     this.#scheduler = segments.catalog.scheduler;
     this.plan = new TrimPlan(segments.catalog, segments.usage, policy.isExact);
+  }
+
+  /** What the next rewrite has to remove from the middle of topics. */
+  get omissions(): PendingOmissions {
+    const { gone = new Map(), cutoffOf } = this.#policy;
+    return { ...this.#omitted, gone, nowMs: cutoffOf(0) };
   }
 
   /**
@@ -109,7 +120,8 @@ export class RetentionRound implements RetentionOutcome {
       if (ruleNow(id) === state.account.rule) continue;
       this.plan.trims.delete(id);
       this.lost.delete(id);
-      this.qos0Removal?.through.delete(id);
+      this.laterJobs.delete(id);
+      this.#omitted.held.delete(id);
     }
   }
 
@@ -125,48 +137,88 @@ export class RetentionRound implements RetentionOutcome {
     const { catalog, usage } = this.#segments;
     const proposal = this.plan;
     const heldTopics = new Set<StoredTopicState>();
-    this.plan = new TrimPlan(catalog, usage, this.#policy.isExact);
+    const { isExact, gone, fullBacklog } = this.#policy;
+    this.plan = new TrimPlan(catalog, usage, isExact, proposal.byMessage);
     const states = [...proposal.trims.values()].map(({ state }) => state);
-    await this.plan.advance(states, ({ lastPosition }, { state }) => {
+    await this.plan.advance(states, (portion, { state }) => {
+      const { firstPosition, lastPosition } = portion;
       if (lastPosition > proposal.floorOf(state)) return false;
       const { id } = state.ref;
+      if (isGone(gone?.get(id), firstPosition, lastPosition)) return true;
+      const full = fullBacklog?.(id);
       const sessionsAbove = holdAbove(id, "sessions");
-      const consumersAbove = holdAbove(id, "consumers");
-      if (lastPosition <= Math.min(sessionsAbove, consumersAbove)) return true;
-      const isHeld = lastPosition > Math.min(consumersAbove, this.#endOfQos0(state, sessionsAbove));
-      if (isHeld) heldTopics.add(state);
-      else this.qos0Trimmed.add(id);
-      return !isHeld;
+      const consumersAbove = full?.consumersAbove ?? holdAbove(id, "consumers");
+      const isHeld =
+        (full !== undefined && overlaps(portion, full)) ||
+        lastPosition > consumersAbove ||
+        (lastPosition > sessionsAbove && lastPosition > this.#endOfQos0(state, sessionsAbove));
+      if (isHeld) {
+        heldTopics.add(state);
+        return false;
+      }
+      if (lastPosition > sessionsAbove) this.qos0Trimmed.add(id);
+      this.#noteLaterJobs(id, portion);
+      return true;
     });
+    // A session that is behind must be told if it loses an overdue message, whatever else it loses.
+    for (const [id, { overdue }] of gone ?? []) if (overdue.length > 0) this.qos0Trimmed.delete(id);
     if (heldTopics.size === 0) return;
     const held = await this.#countHeld(proposal);
     if (held.excessBytes <= 0) return;
     const ranges: HeldRange[] = [];
     await this.#scheduler.each(heldTopics, (state) => {
-      const above = this.plan.floorOf(state);
-      const through = proposal.floorOf(state);
-      const clamp = (position: number): number => Math.min(through, Math.max(above, position));
-      const sessionsAbove = clamp(this.#endOfQos0(state, holdAbove(state.ref.id, "sessions")));
-      const consumersAbove = clamp(holdAbove(state.ref.id, "consumers"));
-      const losslessAbove = holdAbove(state.ref.id, "lossless");
-      ranges.push({ state, above, through, sessionsAbove, consumersAbove, losslessAbove });
+      ranges.push(this.#heldRange(state, proposal.floorOf(state), holdAbove));
     });
     // QoS 0 messages that lie between needed messages are filtered out while their segment is compressed.
     const excess = { ...held, ranges, mayRemoveQos0: this.#policy.mayCompress !== false };
-    const { cuts, qos0, kept } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
+    const { cuts, kept, omissions, omittedBytes } = await cutsOfHeld(
+      this.#segments,
+      excess,
+      this.#policy.rankHeld,
+    );
     this.excess = kept;
-    this.qos0Removal = qos0;
+    this.#omitted = { held: omissions, bytes: omittedBytes };
     const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));
-    await this.plan.advance(losers, ({ lastPosition, messages }, { state }) => {
+    await this.plan.advance(losers, (portion, { state }) => {
+      const { lastPosition, messages } = portion;
       if (lastPosition > Math.min(cuts.get(state.ref.id) ?? 0, proposal.floorOf(state))) return false;
       this.lost.set(state.ref.id, lastPosition);
       this.lostMessages += messages;
+      this.#noteLaterJobs(state.ref.id, portion);
       const sessionsAbove = holdAbove(state.ref.id, "sessions");
       if (lastPosition > this.#endOfQos0(state, sessionsAbove)) this.qos0Trimmed.delete(state.ref.id);
       else if (lastPosition > sessionsAbove) this.qos0Trimmed.add(state.ref.id);
       return true;
     });
     await this.#countHeld(proposal);
+  }
+
+  /** Describes who needs the messages that a topic keeps beyond its retention, which ends at `through`. */
+  #heldRange(state: StoredTopicState, through: number, holdAbove: HoldAbove): HeldRange {
+    const { id } = state.ref;
+    const full = this.#policy.fullBacklog?.(id);
+    const above = this.plan.floorOf(state);
+    const sessionsAbove = this.#endOfQos0(state, holdAbove(id, "sessions"));
+    const consumersAbove = full?.consumersAbove ?? holdAbove(id, "consumers");
+    const losslessAbove = full?.losslessAbove ?? holdAbove(id, "lossless");
+    const range = { state, above, through, sessionsAbove, consumersAbove, losslessAbove };
+    if (full === undefined || full.after === full.through || this.plan.firstOf(state) > full.through)
+      return startingAbove(range, above);
+    const pinned = { after: above, through: Math.min(through, full.through) };
+    const unneededThrough = Math.min(through, sessionsAbove, consumersAbove);
+    return startingAbove({ ...range, pinned }, Math.max(pinned.through, unneededThrough));
+  }
+
+  /** Records the removal of a portion, if it came after the jobs that a full backlog keeps. */
+  #noteLaterJobs(topicId: number, { firstPosition, lastPosition, messages }: Portion): void {
+    if (lastPosition <= (this.#policy.fullBacklog?.(topicId)?.through ?? lastPosition)) return;
+    const known = this.laterJobs.get(topicId) ?? { after: firstPosition - 1, messages: 0 };
+    this.laterJobs.set(topicId, {
+      ...known,
+      topicId,
+      through: lastPosition,
+      messages: known.messages + messages,
+    });
   }
 
   /**
@@ -262,11 +314,24 @@ export class RetentionRound implements RetentionOutcome {
     // (`large`), for speed. The `large` topics usually have only recent messages. In a combined pass, they
     // would be looked up in vain in every file that the `old` topics need.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
+    await this.#applyGone();
     // Remember what the topics' own limits remove, to tell it apart later from what is evicted for lack of
     // disk space. A shallow copy suffices, because later planning replaces the map's values instead of
     // modifying them.
     this.#due = new Map(this.plan.trims);
     return hasRules;
+  }
+
+  /** Plans to remove each topic's oldest messages as far as they are gone, or expired long ago. */
+  async #applyGone(): Promise<void> {
+    const { table, expiries } = this.#segments;
+    const { gone, expiredBeforeMs } = this.#policy;
+    const states = [...(gone?.keys() ?? [])].flatMap((id) => table.get(id) ?? []);
+    for (const state of states) this.plan.byMessage.add(state);
+    await this.plan.advance(states, ({ firstPosition, lastPosition }, { state }) =>
+      isGone(gone?.get(state.ref.id), firstPosition, lastPosition),
+    );
+    if (expiredBeforeMs !== undefined) await expiries.addTo(this.plan, expiredBeforeMs);
   }
 
   /**
@@ -433,6 +498,17 @@ export class RetentionRound implements RetentionOutcome {
       return false;
     });
   }
+}
+
+/**
+ * Returns whether a portion may have jobs that a full backlog keeps. If it keeps none, a portion that reaches across
+ * its cursor is only divided, so that the finished jobs in it are not counted as lost.
+ */
+function overlaps(
+  { firstPosition, lastPosition, isIndivisible }: Portion,
+  { after, through }: FullBacklog,
+): boolean {
+  return lastPosition > after && firstPosition <= through && (after < through || !isIndivisible);
 }
 
 /**

@@ -10,7 +10,6 @@ import type { Pace } from "../../../common/disk.ts";
 import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.ts";
 import { DEAD_PREFIX } from "../../base/topic-names/topic-name.ts";
 import type { Erasure, ErasureStep } from "../erasable-store.ts";
-import { qos0Hole } from "../messages/memory/holes.ts";
 import type { RecentMessages } from "../messages/memory/recent-messages.ts";
 import {
   diskBytes,
@@ -21,13 +20,14 @@ import {
 import { TopicBitmap } from "../messages/segments/topic-bitmap.ts";
 import type { SegmentWriter } from "../messages/writing/segment-writer.ts";
 import type { Hole } from "../repairs.ts";
-import type { RewriteOutcome, RewritePolicy } from "../retention-store.ts";
+import type { LaterJobs, RewriteOutcome, RewritePolicy } from "../retention-store.ts";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.ts";
 import { removeCopy } from "./copy.ts";
-import type { Copied, CopyJob } from "./copy-run.ts";
+import { type Copied, type CopyJob, holesOf } from "./copy-run.ts";
 import type { SegmentDiskUsage } from "./disk-usage.ts";
-import type { Qos0Removal } from "./held-cuts.ts";
 import { findLargeTopics } from "./large-topics.ts";
+import type { OmissionChoice, PendingOmissions } from "./omission-choice.ts";
+import type { Omissions } from "./omissions.ts";
 import type { Segments } from "./retention.ts";
 import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.ts";
 import { liveBytes } from "./segment-usage.ts";
@@ -37,8 +37,6 @@ import { liveBytes } from "./segment-usage.ts";
  * compaction would free at least this fraction of the maximum segment size.
  */
 const SEAL_RATIO_MIN = 1 / 16;
-/** A segment is rewritten to remove unneeded QoS 0 messages once they make up this fraction of its size. */
-const QOS0_RATIO_MIN = 1 / 8;
 /**
  * Compaction stops after writing `RUNS_MAX` new segments, or after compressing `COMPRESSION_INPUT_BYTES_MAX`
  * bytes, and continues later. Retention waits for compaction, so these limits keep it from being delayed for
@@ -56,6 +54,7 @@ export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
+  readonly omissionChoice: OmissionChoice;
   readonly compressionSizes: CompressionSizes;
   /**
    * Copies the remaining messages of adjacent segments into one temporary segment, as a background task that
@@ -80,7 +79,7 @@ export interface RewriteParts extends Segments {
   readonly saveCounts: () => Promise<void>;
 }
 
-type Edits = Pick<CopyJob, "letters" | "qos0Through">;
+type Edits = Pick<CopyJob, "letters" | "omissions">;
 
 /** Thrown to cancel a segment copy that is no longer wanted. */
 class CopyCancelled extends Error {}
@@ -93,6 +92,8 @@ export class RewriteRound implements RewriteOutcome {
    * files, a file was damaged, or the run reached its limit on work.
    */
   isUnfinished = false;
+  /** What this run has omitted from backlogs, which includes what full ones have lost. */
+  readonly laterJobs: LaterJobs[] = [];
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
   #version: number;
@@ -125,14 +126,14 @@ export class RewriteRound implements RewriteOutcome {
     return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
 
-  async run(qos0Removal: Qos0Removal | null): Promise<void> {
+  async run(omissions: PendingOmissions | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld } = this.#parts;
     const { freeSpaceBytes, bytesMax } = this.#policy;
     // Do not compact a damaged segment whose messages could not be counted. Its topics may be missing from
     // the per-topic counts, and compaction would discard their messages as if the topics were deleted.
     for (const segment of catalog.sealed)
       segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
-    if (qos0Removal !== null) await this.#removeQos0(qos0Removal);
+    if (omissions !== null) await this.#omit(omissions);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, SegmentDiskUsage>();
@@ -207,34 +208,40 @@ export class RewriteRound implements RewriteOutcome {
     return { erasedThrough: through, ...(isHeld() && { obstacle: "busy" }) };
   }
 
-  /**
-   * Rewrites the segments in which QoS 0 messages to be removed are mixed with messages that sessions need.
-   */
-  async #removeQos0({ through, lostAbove, bytes }: Qos0Removal): Promise<void> {
-    const { catalog, usage, writer, segmentBytes, isHeld } = this.#parts;
-    const isDue = (segment: Segment): boolean =>
-      (bytes.get(segment.number) ?? 0) >= diskBytes(segment) * QOS0_RATIO_MIN;
-    const { active } = catalog;
-    if (active !== null && isDue(active) && (bytes.get(active.number) ?? 0) >= segmentBytes * SEAL_RATIO_MIN)
+  /** Rewrites the segments that have messages to remove from the middle of their topics. */
+  async #omit(pending: PendingOmissions): Promise<void> {
+    const { catalog, usage, writer, omissionChoice, isHeld } = this.#parts;
+    const { held, gone, bytes, nowMs } = pending;
+    if (held.size + gone.size === 0 || isHeld()) return;
+    const due = new Set(await omissionChoice.due(pending));
+    // Only a segment that has a successor can be replaced.
+    const last = catalog.active ?? catalog.sealed.at(-1);
+    if (last !== undefined && due.has(last.number) && !this.isOvertaken) {
       await writer.exclusive(() => writer.roll());
-    for (const segment of catalog.sealed.filter((it) => isDue(it) && !it.isDamaged)) {
+      omissionChoice.began(last.number + 1, nowMs);
+    }
+    for (const segment of catalog.sealed.filter((it) => due.has(it.number) && !it.isDamaged)) {
       const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: true });
       const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
       if (this.writtenBytes + copyBytes > this.#policy.freeSpaceBytes) continue;
-      const copy = isHeld() ? null : await this.#rewrite(run, { qos0Through: through });
+      const copy = isHeld() ? null : await this.#rewrite(run, { omissions: { held, gone } });
       if (copy === null) return;
-      this.#reportConsumerLoss(copy, lostAbove);
-      // Ask for retention to run again soon. It has to measure the sessions' backlogs again now that QoS 0
-      // messages were removed from them.
+      omissionChoice.rewrote(segment.number, copy.segment?.bytes ?? 0, nowMs);
+      this.#reportLosses(copy, held);
+      // Ask for retention to run again soon. It has to measure the backlogs again, and report what they have lost.
       this.isUnfinished = true;
       if (this.writtenBytes >= COMPRESSION_INPUT_BYTES_MAX) return;
     }
   }
 
-  #reportConsumerLoss({ removed }: Copied, lostAbove: Qos0Removal["lostAbove"]): void {
-    const lost = [...removed].filter(([id, it]) => it.lastPosition > (lostAbove.get(id) ?? it.lastPosition));
-    const messages = lost.reduce((sum, [, it]) => sum + it.messages, 0);
-    if (messages > 0) this.#policy.onConsumerLoss?.({ messages, topics: lost.length });
+  #reportLosses({ removed }: Copied, omitted: Omissions["held"]): void {
+    const ranges = [...removed.values()].flatMap(({ held }) => held ?? []);
+    for (const range of ranges) this.laterJobs.push(range);
+    const lost = ranges.filter(
+      ({ topicId, through }) => through > (omitted.get(topicId)?.lostAbove ?? through),
+    );
+    const messages = lost.reduce((sum, range) => sum + range.messages, 0);
+    if (messages > 0) this.#policy.onBacklogLoss?.({ messages, topics: lost.length });
   }
 
   #contentOf(segment: Segment): Promise<{ hasDeleted: boolean; letterTopics: Map<number, string> }> {
@@ -299,12 +306,13 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Replaces the adjacent segment files in `run` with one compacted copy. `edits` names any QoS 0 messages to
-   * drop or dead letters to erase while copying. Returns the copy, or `null` if the files were left unchanged.
+   * Replaces the adjacent segment files in `run` with one compacted copy. `edits` names any messages to
+   * omit or dead letters to erase while copying. Returns the copy, or `null` if the files were left unchanged.
    */
   async #rewrite(run: SegmentRun, edits: Edits = {}): Promise<Copied | null> {
     const { catalog, table, writer } = this.#parts;
-    const floors = new Map(Array.from(edits.qos0Through?.keys() ?? [], (id) => [id, table.get(id)?.floor]));
+    const topicIds = [...(edits.omissions?.held.keys() ?? []), ...(edits.omissions?.gone.keys() ?? [])];
+    const floors = new Map(topicIds.map((id) => [id, table.get(id)?.floor]));
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
       .beside(() => this.#copy(run, number, edits))
@@ -318,7 +326,7 @@ export class RewriteRound implements RewriteOutcome {
         return null;
       });
     const hasResult = copy !== null && (copy.segment !== null || copy.removed.size > 0);
-    const isSwapped = hasResult && (await this.#swap(run, copy, floors));
+    const isSwapped = hasResult && (await this.#swap(run, copy, floors, holesOf(copy, edits.omissions)));
     if (!isSwapped || copy.segment === null) await writer.beside(() => removeCopy(catalog, number));
     return isSwapped ? copy : null;
   }
@@ -328,11 +336,16 @@ export class RewriteRound implements RewriteOutcome {
    * saves the state machine first. Otherwise a restart could bring back a deleted topic whose messages the
    * copy omits.
    *
-   * The copy is discarded if it drops QoS 0 messages from a topic that has meanwhile lost messages to
+   * The copy is discarded if it omits messages from a topic that has meanwhile lost messages to
    * retention. The same message could otherwise be counted as removed twice. To detect this, `floors` has
    * each such topic's last removed position from before the copying.
    */
-  #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
+  #swap(
+    run: SegmentRun,
+    copied: Copied,
+    floors: ReadonlyMap<number, number | undefined>,
+    holes: readonly Hole[],
+  ): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
@@ -345,19 +358,22 @@ export class RewriteRound implements RewriteOutcome {
       return writer.exclusive(async () => {
         if (this.isOvertaken) return false;
         for (const [id, floor] of floors) if ((table.get(id)?.floor ?? floor) !== floor) return false;
-        await this.#replace(run, copied);
+        await this.#replace(run, copied, holes);
         return true;
       });
     });
   }
 
-  async #replace(run: SegmentRun, { segment, topicIds, removed }: Copied): Promise<void> {
+  async #replace(
+    run: SegmentRun,
+    { segment, topicIds, removed }: Copied,
+    holes: readonly Hole[],
+  ): Promise<void> {
     const { catalog, table, usage, recent, drop, record, saveCounts } = this.#parts;
     const copy = segment && { ...segment, marks: TopicBitmap.of(topicIds) };
     const numbers = run.segments.map(({ number }) => number);
-    const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
     if (holes.length > 0) {
-      // Durably record which QoS 0 messages the copy omits before replacing the file. In the opposite order,
+      // Durably record which messages the copy omits before replacing the file. In the opposite order,
       // a crash in between would make readers skip those messages without being told.
       await record(holes, copy === null ? numbers : []);
       this.#version = catalog.version;

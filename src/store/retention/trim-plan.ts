@@ -41,8 +41,11 @@ export interface TopicTrim {
 export interface Portion {
   readonly messages: number;
   readonly bytes: number;
+  readonly firstPosition: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
+  /** The expiry time of a single message that has been read, which is 0 if it never expires. */
+  readonly expiresAtMs?: number;
   /**
    * Whether retention must remove either all of these messages or none. Otherwise, if it cannot remove them
    * all, it tries again with smaller parts.
@@ -73,6 +76,8 @@ export class TrimPlan {
   readonly trims = new Map<number, TopicTrim>();
   /** The topics that cannot lose more messages until a damaged file is repaired. */
   readonly awaitingRepair = new Set<StoredTopicState>();
+  /** The topics in which removal can stop at any message, and whose messages are read before one is kept. */
+  readonly byMessage: Set<StoredTopicState>;
   readonly #catalog: SegmentCatalog;
   readonly #usage: SegmentUsage;
   /**
@@ -84,7 +89,13 @@ export class TrimPlan {
   #inferred = 0;
 
   /** With `isExact`, removal can stop in the middle of any block. */
-  constructor(catalog: SegmentCatalog, usage: SegmentUsage, isExact = false) {
+  constructor(
+    catalog: SegmentCatalog,
+    usage: SegmentUsage,
+    isExact = false,
+    byMessage = new Set<StoredTopicState>(),
+  ) {
+    this.byMessage = byMessage;
     this.#isExact = isExact;
     this.#catalog = catalog;
     this.#usage = usage;
@@ -219,7 +230,10 @@ export class TrimPlan {
         this.#waitForRepair(trim);
         return true;
       }
-      const whole = { ...part, isIndivisible: !isExact || part.messages <= 1 };
+      const whole = {
+        ...part,
+        isIndivisible: !this.byMessage.has(trim.state) && (!isExact || part.messages <= 1),
+      };
       if (shouldTrim(whole, trim)) {
         take(trim, whole);
         continue;
@@ -277,12 +291,14 @@ function takeMessages(
   trim: TopicTrim,
   shouldTrim: TrimPredicate,
 ): Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null {
-  for (const { position, payload, timestampMs } of messages) {
+  for (const { position, payload, timestampMs, expiresAtMs } of messages) {
     const one: Portion = {
       messages: 1,
       bytes: payload.length,
+      firstPosition: position,
       lastPosition: position,
       newestTimestampMs: timestampMs,
+      expiresAtMs,
       isIndivisible: true,
     };
     if (!shouldTrim(one, trim)) return { firstPosition: position, newestTimestampMs: timestampMs };

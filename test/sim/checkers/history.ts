@@ -74,7 +74,7 @@ export class History {
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
-    this.losses = new LossAudit(world, voters, topicsMaxOf(profile));
+    this.losses = new LossAudit(world, this.machine, voters, topicsMaxOf(profile));
     this.alarms = new AlarmBook(world, this.time, this.machine, profile.alarmWaitMs);
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);

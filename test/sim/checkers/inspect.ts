@@ -18,7 +18,11 @@ async function messagesOf(life: MemberLife, through: number): Promise<StoredMess
 }
 
 /** Checks that each message is stored once, at the position where it was first seen. A missing message must have been removed on purpose. */
-async function checkStore({ world, ledger, profile }: Setting, id: string, life: MemberLife): Promise<void> {
+async function checkStore(
+  { world, ledger, profile, history }: Setting,
+  id: string,
+  life: MemberLife,
+): Promise<void> {
   const through = life.store.lastPosition;
   const there = new Set<number>();
   const { restores } = life;
@@ -39,11 +43,13 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
     // `LossAudit` has already checked that retention was allowed to remove what it removed.
     const topics = { ids: [topicId] };
     if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
-    // A message may be missing for two more reasons: it was damaged and no other member still had it, or it has QoS 0
-    // and a full session backlog dropped it. In both cases, readers must be notified of the gap.
+    // A message may be missing for two more reasons: it was damaged and no other member still had it, or a rewrite has
+    // omitted it, as one with QoS 0 from a full session backlog. In both cases, readers must be notified of the gap.
     const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
-    const mayBeDropped = qos === 0 && hasSmallBacklogs(profile);
-    const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;
+    const mayBeDropped =
+      history.losses.mayOmit(id, topicId, position) ?? (qos === 0 && hasSmallBacklogs(profile));
+    const isBacklog = qos > 0 && !history.losses.letters.handled.has(position);
+    const isInGap = life.store.trimmedThrough(topics, position - 1, position, isBacklog) >= position;
     world.check(
       isInGap && (mayBeGivenUp || mayBeDropped),
       () => `node ${id} has lost ${messageId} at position ${position}`,

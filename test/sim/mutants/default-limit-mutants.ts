@@ -17,6 +17,14 @@ export function withDefaults(more: Partial<Profile> = {}): Conditions {
   });
 }
 
+/** In these runs, the camera goes on long after the queue's backlog is full, and nothing else fills the disk. */
+export const LONG_FULL = withDefaults({
+  hasAbandonedQueue: true,
+  disks: { sizes: [400_000], limitBytesMin: 12_000, changeMs: 60_000 },
+  pictureBytes: 12_000,
+  strokeMs: 4_000,
+});
+
 export const DEFAULT_LIMITS: readonly Mutant[] = [
   {
     name: "defaults: the size limit does not grow with the disk",
@@ -60,6 +68,34 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     conditions: withDefaults({ hasAbandonedQueue: true }),
     edits: edit("src/services/retention/needed-messages.ts", "if (isLossless)", "if (false)"),
     shows: /a consumer that workers pull waits for it/,
+  },
+  {
+    name: "defaults, later jobs: a full backlog loses the jobs that it has",
+    rule: "docs/storage/retention.md: it keeps the jobs that it has",
+    nodes: 1,
+    conditions: LONG_FULL,
+    edits: edit(
+      "src/state-machine/consumers/rules/consumer-commands.ts",
+      "jobsThrough: head,",
+      "jobsThrough: head - 10,",
+    ),
+    shows: /a consumer that workers pull waits for it|has lost camera/,
+  },
+  {
+    name: "defaults, later jobs: a full backlog keeps them all",
+    rule: "docs/storage/retention.md: later jobs last only as long as their retention",
+    nodes: 1,
+    conditions: LONG_FULL,
+    edits: edit("src/store/retention/held-cuts.ts", "through: cut,", "through: 0,"),
+    shows: /came after the backlog was full/,
+  },
+  {
+    name: "defaults, later jobs: their loss is not counted",
+    rule: "docs/storage/retention.md: the consumer counts them as lost",
+    nodes: 1,
+    conditions: LONG_FULL,
+    edits: edit("src/services/retention/backlog-watch.ts", "if (lost > 0)", "if (false)"),
+    shows: /the full backlog has lost/,
   },
   {
     name: "defaults: a full backlog refuses no publish",

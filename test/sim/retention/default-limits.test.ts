@@ -1,7 +1,7 @@
 /** Simulation runs with the default retention settings, on disks that other programs fill and free. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.ts";
-import { withDefaults } from "../mutants/default-limit-mutants.ts";
+import { LONG_FULL, withDefaults } from "../mutants/default-limit-mutants.ts";
 import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.ts";
 import { type RunResult, run } from "../simulation.ts";
 
@@ -12,6 +12,7 @@ test.each([
   ["removed by the default limits", 3, withDefaults({ hasRules: true })],
   ["removed by the backlog limit", 1, withDefaults({ offlineSessions: 1 })],
   ["backlogs that refuse", 3, withDefaults({ hasAbandonedQueue: true, hasRefusals: true })],
+  ["later jobs removed", 3, LONG_FULL],
 ] as const)(
   "the default limits hold under faults: %s",
   { timeout: SLICE_TIMEOUT_MS },

@@ -24,6 +24,8 @@ export interface Message {
   readonly timestampMs: number;
   /** The simulator time at which the message's entry was proposed. */
   readonly proposedAtMs: number;
+  /** Whether the backlog of the consumer that no worker pulls from may have been full when it came. */
+  readonly isAfterFull: boolean;
 }
 
 export interface Topic {
@@ -63,6 +65,10 @@ export class LogModel {
   readonly queueCursors: Cursor[] = [];
   /** Whether that consumer's backlog is marked as full. */
   isQueueFull = false;
+  /** The newest position at the time when it last became full. */
+  queueFullAt = 0;
+  /** The number of its jobs that leaders have reported as lost. */
+  queueLost = 0;
   head = 0;
   /** An upper bound for the disk space of all messages so far. */
   diskBytesMax = 0;
@@ -89,7 +95,8 @@ export class LogModel {
 
   apply(envelope: Envelope, { results, effects }: Applied, index: number, proposedAtMs: number): void {
     this.noteTime(envelope.timeMs);
-    for (const effect of effects) this.#applyEffect(effect, index, proposedAtMs);
+    const isAfterFull = this.isQueueFull || envelope.commands.some(({ kind }) => kind === "mark-backlog");
+    for (const effect of effects) this.#applyEffect(effect, index, { proposedAtMs, isAfterFull });
     for (const [at, command] of envelope.commands.entries()) {
       const result = results[at];
       if (result === undefined || result.kind === "failed") continue;
@@ -100,7 +107,7 @@ export class LogModel {
     }
   }
 
-  #applyEffect(effect: Effect, index: number, proposedAtMs: number): void {
+  #applyEffect(effect: Effect, index: number, facts: Pick<Message, "proposedAtMs" | "isAfterFull">): void {
     if (effect.kind === "topic-deleted" || effect.kind === "topic-ended") {
       const topic = this.topics.get(effect.topic.id);
       if (topic !== undefined) topic.goneAt = index;
@@ -109,7 +116,7 @@ export class LogModel {
     for (const { topic: ref, position, qos, payload, properties, timestampMs } of effect.messages) {
       const topic = this.topics.get(ref.id) ?? { ...ref, messages: [], goneAt: Number.POSITIVE_INFINITY };
       const sizes = { payloadBytes: payload.length, propertyBytes: properties.length };
-      topic.messages.push({ position, qos, ...sizes, timestampMs, proposedAtMs });
+      topic.messages.push({ position, qos, ...sizes, timestampMs, ...facts });
       this.topics.set(ref.id, topic);
       this.head = position;
       this.diskBytesMax += payload.length + properties.length + OVERHEAD_BYTES_MAX;
@@ -146,7 +153,9 @@ export class LogModel {
         for (const filter of command.settings.filters) this.queueCursors.push({ filter, above: this.head });
         return;
       case "mark-backlog":
+        if (!this.isQueueFull) this.queueFullAt = this.head;
         this.isQueueFull = command.isFull;
+        this.queueLost += command.lost ?? 0;
         return;
       case "publish":
         this.#world.check(

@@ -1,7 +1,8 @@
 /**
- * Checks that a committed message disappears from a member only for a documented reason. There are five:
+ * Checks that a committed message disappears from a member only for a documented reason. There are six:
  *
  * - The member's own retention was allowed to remove it (see removal-rules.ts).
+ * - It is a dead letter that was discarded, or whose redrive has ended (see handled-letters.ts).
  * - The member installed a snapshot from another member that was allowed to remove it.
  * - Its topic was idle, and was evicted (see eviction-audit.ts).
  * - Its topic was deleted, or it was damaged beyond repair (see ../checkers/inspect.ts).
@@ -12,11 +13,13 @@
  */
 import type { EmptyTopic, Envelope } from "../../../src/state-machine/command.ts";
 import type { Applied } from "../../../src/state-machine/effects.ts";
+import type { Machine } from "../../../src/state-machine/machine.ts";
 import type { World } from "../world/world.ts";
 import { spaceLimit } from "./default-limits.ts";
 import { EvictionAudit } from "./eviction-audit.ts";
+import { HandledLetters } from "./handled-letters.ts";
 import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.ts";
-import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.ts";
+import { type Floors, isAhead, isKeptJob, RemovalRules, type Round, type Verdict } from "./removal-rules.ts";
 import type { SharedDisk } from "./shared-disks.ts";
 
 /** The removals from one member's disk, or from the files in a snapshot. */
@@ -38,6 +41,7 @@ export class LossAudit {
   /** The most that any member's topics without a rule were ever allowed to keep. A snapshot can pass that on. */
   #allowedBytes = 0;
   readonly evictions: EvictionAudit;
+  readonly letters: HandledLetters;
   readonly #world: World;
   readonly #disks = new Map<string, Removals>();
   /** The removals in each snapshot, by the snapshot's index. */
@@ -47,15 +51,17 @@ export class LossAudit {
   /** The members whose response a leader did not need to remove a topic. The keys are from `keyOf`. */
   readonly #passedOver = new Set<string>();
 
-  constructor(world: World, founders: readonly string[], topicsMax: number) {
+  constructor(world: World, machine: Machine, founders: readonly string[], topicsMax: number) {
     this.#world = world;
     this.log = new LogModel(world);
+    this.letters = new HandledLetters(machine);
     this.evictions = new EvictionAudit(world, this.log, topicsMax);
     this.#members = new Map(founders.map((id) => [id, 0]));
   }
 
   applied(envelope: Envelope, applied: Applied, index: number, proposedAtMs: number): void {
     this.log.apply(envelope, applied, index, proposedAtMs);
+    this.letters.applied(applied);
     for (const effect of applied.effects) {
       if (effect.kind !== "topic-ended") continue;
       if (this.evictions.isEvicted(effect.topic.id)) this.evictions.evicted(effect.topic.id, envelope, index);
@@ -133,6 +139,7 @@ export class LossAudit {
       const accounted = disk.floors.get(id) ?? 0;
       if (topic === undefined || floor <= accounted) continue;
       for (const message of messagesBetween(topic, accounted, floor)) {
+        if (this.#isHandled(message)) continue;
         const verdict = this.#judge(disk.rounds, topic, message);
         const removal = `node ${node} removes ${message.position} of ${topic.name}`;
         if ("reason" in verdict) this.#world.counts[`removed by ${verdict.reason}`] += 1;
@@ -140,6 +147,29 @@ export class LossAudit {
       }
       disk.floors.set(id, floor);
     }
+  }
+
+  /**
+   * Returns whether a member may lack a message although it has an older one of the same topic. Returns `undefined` if
+   * the message is neither a handled dead letter nor a job of the consumer that no worker pulls from.
+   */
+  mayOmit(node: string, topicId: number, position: number): boolean | undefined {
+    const topic = this.log.topics.get(topicId);
+    const message = topic?.messages.find((it) => it.position === position);
+    if (topic === undefined || message === undefined) return undefined;
+    if (this.#isHandled(message)) return true;
+    if (!isAhead(this.log.queueCursors, topic, message)) return undefined;
+    if (isKeptJob(this.log, topic, message)) return false;
+    const { rounds, backlogRounds } = removalsOf(this.#disks, node);
+    const isAllowed = "reason" in this.#judge([...rounds, ...backlogRounds], topic, message);
+    if (isAllowed) this.#world.counts["later jobs removed"] += 1;
+    return isAllowed;
+  }
+
+  #isHandled({ position }: Message): boolean {
+    const isHandled = this.letters.handled.has(position);
+    if (isHandled) this.#world.counts["handled letters removed"] += 1;
+    return isHandled;
   }
 
   #judge(rounds: Iterable<Round>, topic: Topic, message: Message): Verdict {
@@ -166,6 +196,7 @@ export class LossAudit {
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
       // Skip a member that has removed the newest message. Also skip one that joined later, because the leader may not have asked that member.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
+      if (this.#isHandled(newest)) continue;
       const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
       this.#world.check(
         "reason" in this.#judge(rounds, topic, newest),

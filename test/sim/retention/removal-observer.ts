@@ -10,6 +10,7 @@ import { intercept } from "../nodes/life.ts";
 import type { MemberLife } from "../nodes/member-life.ts";
 import type { Setting } from "../nodes/setting.ts";
 import { retentionSettingsOf } from "../profile.ts";
+import { LaterJobsCheck } from "./abandoned-queue.ts";
 import type { DiskRound } from "./default-limits.ts";
 import type { Cursor } from "./log-model.ts";
 import type { Floors, Progress, Round } from "./removal-rules.ts";
@@ -22,6 +23,7 @@ export class RemovalObserver {
   storedBytes = 0;
   readonly #setting: Setting;
   readonly #life: MemberLife;
+  readonly #laterJobs: LaterJobsCheck;
   #round: Round | null = null;
   /** The latest reading of the member's clock. */
   #clockMs = 0;
@@ -33,6 +35,7 @@ export class RemovalObserver {
   constructor(setting: Setting, life: MemberLife, clock: Clock) {
     this.#setting = setting;
     this.#life = life;
+    this.#laterJobs = new LaterJobsCheck(setting, life);
     const { losses } = setting.history;
     const { id, scope, store, replica } = life;
     intercept(clock, "nowMs", (nowMs) => () => {
@@ -99,8 +102,18 @@ export class RemovalObserver {
     if (round.disk !== null && !policy.isByTopicOnly) {
       const used = { ordinary: 0, protected: 0, budgeted: 0 };
       losses.checkGrowth(life.id, round, policy.capacities?.(used).ordinary === Number.POSITIVE_INFINITY);
+      if (this.#setting.profile.files?.corruptionMs === 0)
+        this.#laterJobs.roundEnded(this.#laterBytesMax(round, round.disk));
     }
     return outcome;
+  }
+
+  /** Returns what the jobs after a full backlog may take, which is known if they are plain history and the disk has room. */
+  #laterBytesMax({ settings }: Round, { availableBytes, fileBytes }: DiskRound): number {
+    const { hasRules, topicRetention, offlineSessions, pictureBytes } = this.#setting.profile;
+    const hasRoom = availableBytes > this.storedBytes + 2 * fileBytes;
+    if (hasRules || topicRetention || offlineSessions > 0 || !hasRoom) return Number.POSITIVE_INFINITY;
+    return settings.retentionBytes + 2 * Math.max(fileBytes, pictureBytes);
   }
 
   /** `bytesMax` is above the configured limit during a grace period, and eviction then ranks topics against it. */

@@ -97,7 +97,7 @@ export class RemovalRules {
 
   judge(topic: Topic, message: Message): Verdict {
     if (message.position > this.#round.end.head) return { objection: "it came after the round" };
-    if (isAhead(this.#log.queueCursors, topic, message))
+    if (isKeptJob(this.#log, topic, message))
       return { objection: "a consumer that workers pull waits for it" };
     const reason = this.#policies.map((policy) => this.#limitPassed(policy, topic, message)).find(Boolean);
     const verdict = reason === undefined ? this.#judgeEviction(topic, message) : { reason };
@@ -267,8 +267,13 @@ export class RemovalRules {
   }
 }
 
+/** Whether the consumer that no worker pulls from got the message before its backlog was full, and so must keep it. */
+export function isKeptJob(log: LogModel, topic: Topic, message: Message): boolean {
+  return !message.isAfterFull && isAhead(log.queueCursors, topic, message);
+}
+
 /** Whether any of the subscriptions has yet to reach the message. */
-function isAhead(cursors: readonly Cursor[], { name }: Topic, { position }: Message): boolean {
+export function isAhead(cursors: readonly Cursor[], { name }: Topic, { position }: Message): boolean {
   return cursors.some(({ filter, above }) => above < position && matches(filter, name));
 }
 

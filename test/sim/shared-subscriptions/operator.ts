@@ -91,11 +91,12 @@ export class Operator {
   }
 
   async #readLetters(life: Life): Promise<void> {
-    const { world, ledger } = this.#context.setting;
+    const { world, ledger, history } = this.#context.setting;
     while (this.#readThrough < Math.min(life.broker.head, ledger.head)) {
       const { position, topic } = ledger.at(this.#readThrough + 1)!;
       if (topic.startsWith(LETTERS)) {
-        const letter = await messageAt(life.broker, position, topic);
+        const letter =
+          (await messageAt(life.broker, position, topic)) ?? history.losses.letters.handled.get(position);
         // Another look may have read it meanwhile.
         if (!life.scope.alive || this.#readThrough >= position) return;
         if (letter === undefined) world.fail(`groups: the dead letter at ${position} is gone`);

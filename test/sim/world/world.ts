@@ -131,6 +131,8 @@ export interface Counts {
   "removed by the backlog limit": number;
   "removed by the default limits": number;
   "backlogs that refuse": number;
+  "later jobs removed": number;
+  "handled letters removed": number;
   "snapshots with less history": number;
   "topics ended": number;
   "topics evicted": number;
@@ -267,6 +269,8 @@ export const NO_COUNTS: Readonly<Counts> = {
   "removed by the backlog limit": 0,
   "removed by the default limits": 0,
   "backlogs that refuse": 0,
+  "later jobs removed": 0,
+  "handled letters removed": 0,
   "snapshots with less history": 0,
   "topics ended": 0,
   "topics evicted": 0,

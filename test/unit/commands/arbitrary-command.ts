@@ -233,7 +233,10 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
   }),
   fc.record({ kind: fc.constant("delete-consumer"), consumer: safeNumber }),
   fc.record({ kind: fc.constant("claim-push"), consumer: safeNumber }),
-  fc.record({ kind: fc.constant("mark-backlog"), consumer: safeNumber, isFull: fc.boolean() }),
+  fc.record(
+    { kind: fc.constant("mark-backlog"), consumer: safeNumber, isFull: fc.boolean(), lost: safeNumber },
+    { requiredKeys: ["kind", "consumer", "isFull"] },
+  ),
   fc.record({
     kind: fc.constant("pull"),
     consumer: safeNumber,

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
+import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.ts";
 import { Machine } from "../../../src/state-machine/machine.ts";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.ts";
 import { readGolden } from "../golden/read-golden.ts";
@@ -43,6 +44,38 @@ it("a consumer that drops ignores a report that was made before it was changed",
   const { driver, mark } = withFullBacklog();
   driver.apply(put(driver.machine, "resize", { dropsWhenFull: true }), mark(true));
   expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject({ kind: "published" });
+});
+
+const keptOf = (machine: Machine) => machine.consumers.byName("resize")!.kept;
+
+it("a full backlog keeps the jobs up to where it became full, until it has room again", () => {
+  const { driver, mark } = withFullBacklog();
+  driver.apply(mark(false), publishOf("jobs/a", "x"), mark(true));
+  driver.apply(publishOf("other", "x"), mark(true), put(driver.machine, "resize", { maxOpen: 5 }));
+  const ends = () => Array.from(driver.machine.consumers.cursors(), ({ through }) => through);
+  expect(ends()).toEqual([1, 1]);
+  driver.apply(mark(false));
+  expect(ends()).toEqual([undefined, undefined]);
+});
+
+it("a full backlog also keeps the dead letters of the jobs that it keeps", () => {
+  const { driver, consumer, mark } = withFullBacklog();
+  driver.apply(mark(false), publishOf("jobs/a", "x"), mark(true));
+  driver.apply({ kind: "pull", consumer, pull: 1, max: 1, waitMs: 0 });
+  const [{ number: job, lease }] = [...driver.machine.consumers.byNumber(consumer)!.open] as [ConsumerJob];
+  const letter = { payload: new Uint8Array(), contentType: "", properties: new Uint8Array() };
+  driver.apply(
+    { kind: "ack", consumer, acks: [{ job, lease, outcome: "dead", afterMs: null, reason: "" }] },
+    { kind: "bury", consumer, job, letter },
+  );
+  expect(keptOf(driver.machine)).toEqual({ jobsThrough: 1, lettersThrough: 2 });
+});
+
+it("at cluster version 12, a full backlog keeps every job, and counts no losses", () => {
+  const { driver, consumer } = withFullBacklog(12);
+  expect(keptOf(driver.machine)).toBeNull();
+  const report = driver.result({ kind: "mark-backlog", consumer, isFull: true, lost: 3 });
+  expect(report).toMatchObject({ code: "upgrade_pending" });
 });
 
 it("cluster version 11 knows neither the report nor the setting", () => {

@@ -38,7 +38,7 @@ it("asynchronous calls resolve to their result types", () => {
   expectTypeOf<ReturnType<typeof client.publishBatch>>().resolves.toEqualTypeOf<PublishedBatch>();
   expectTypeOf(() => client.retained("a")).returns.resolves.toEqualTypeOf<TopicMessage | undefined>();
   expectTypeOf(client.topics.create).returns.resolves.toEqualTypeOf<Topic>();
-  expectTypeOf(client.topics.delete).returns.resolves.toBeVoid();
+  expectTypeOf(client.topics.delete).returns.resolves.toExtend<{ deadLetters?: number } | undefined>();
 });
 
 it("a publish resolves to Delayed with a delay option, and to Published otherwise", () => {

@@ -10,7 +10,7 @@ import { useRunAction } from "../notice.tsx";
 import { lossText } from "../removals.ts";
 import { AgeField, keptText } from "../retention/age-field.tsx";
 import { ownAgeMsOf, ownBytesOf, sizeText } from "../retention/limit-texts.ts";
-import { unlessGone } from "../unchanged.ts";
+import { deleteTopic } from "../topics/delete-topic.ts";
 
 interface ActionsProps {
   readonly info: RatedTopic;
@@ -67,12 +67,7 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
             label="Delete"
             question={`Delete ${name}?`}
             removing={{ topic: name }}
-            onConfirm={() =>
-              act(
-                () => unlessGone(jangada.topics.delete(name), "topic_not_found", `there is no topic ${name}`),
-                `deleted ${name}`,
-              )
-            }
+            onConfirm={() => act(() => deleteTopic(name), `deleted ${name}`)}
           />
         </>
       )}

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.ts";
-import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.ts";
+import { node, type RatedTopic, ROWS_MAX } from "../api.ts";
 import { rateColumn, TOPIC } from "../columns.tsx";
 import { ConfirmButton } from "../confirm-button.tsx";
 import { type Column, Grid } from "../grid.tsx";
@@ -11,10 +11,10 @@ import { useRunAction } from "../notice.tsx";
 import { mayManage } from "../permissions.ts";
 import { limitsOf } from "../retention.tsx";
 import { hashOf } from "../route.ts";
-import { unlessGone } from "../unchanged.ts";
 import { usePolled } from "../use-polled.ts";
 import type { ViewProps } from "../view.ts";
 import { DeleteByPrefix } from "./delete-by-prefix.tsx";
+import { deleteTopic } from "./delete-topic.ts";
 import { Toolbar } from "./toolbar.tsx";
 
 const COLUMNS: readonly Column<RatedTopic>[] = [
@@ -51,13 +51,7 @@ export function TopicList({ route, identity }: ViewProps): VNode {
               label="Delete"
               question={`Delete ${name}?`}
               removing={{ topic: name }}
-              onConfirm={() =>
-                act(
-                  () =>
-                    unlessGone(jangada.topics.delete(name), "topic_not_found", `there is no topic ${name}`),
-                  `deleted ${name}`,
-                )
-              }
+              onConfirm={() => act(() => deleteTopic(name), `deleted ${name}`)}
             />
           )}
         </div>

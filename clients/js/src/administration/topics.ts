@@ -91,11 +91,16 @@ export class Topics {
 
   /**
    * Deletes a topic with its messages, and ends the SSE subscriptions that read only this topic. Throws
-   * `topic_not_found`.
+   * `topic_not_found`, unless the missing topic has dead letters. It then erases their payloads, and returns their count.
    */
-  async delete(name: string, options: Cancellable = {}): Promise<void> {
+  async delete(name: string, options: Cancellable = {}): Promise<Wire.Removals | undefined> {
     const signal = signalOf("topics.delete", options, "removes");
-    await awaitRemoval(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");
+    const removal = this.#ask({ method: "DELETE", path: topicPath(name), signal });
+    await awaitRemoval(removal, "topic_not_found");
+    const erased = await removal.catch(() => undefined);
+    return erased
+      ? shaped<Wire.Removals>(erased, { topics: "number", messages: "number", bytes: "number" })
+      : undefined;
   }
 
   /**

@@ -2,9 +2,11 @@
 
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.ts";
+import { NO_REMOVALS, removesAny } from "../../../base/texts/removals.ts";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.ts";
 import { isStoredName } from "../../../base/topic-names/topic-name.ts";
 import type { NodeBroker, TopicView } from "../../../replica/broker.ts";
+import { removedWithTopic } from "../../../services/retention/removals.ts";
 import { readableTopics } from "../access/readable-topics.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
@@ -12,8 +14,19 @@ import { eventId, offset, timestamp } from "../message/envelope.ts";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.ts";
 import { assertWritable, publicPath, topicParams } from "../request/topic-path.ts";
 import { rate, sortBy } from "./ranking.ts";
+import { removalsSchema } from "./removals.ts";
 import { inForceJson, inForceSchema } from "./retention-json.ts";
-import { countSchema, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.ts";
+import {
+  countSchema,
+  JSON_RESPONSE_TYPE,
+  type Json,
+  NO_CONTENT,
+  positive,
+  type Route,
+  type RouteResponse,
+  route,
+  WRITE_ERRORS,
+} from "./route.ts";
 
 const retentionSchema = z
   .strictObject({ ageMs: positive.optional(), bytes: positive.optional() })
@@ -195,10 +208,33 @@ export const topicRoutes: readonly Route[] = [
     summary: "Deletes a topic and its messages; its open streams receive `event: deleted` and close",
     requires: "admin",
     params: topicParams,
-    response: NO_CONTENT,
+    response: NO_CONTENT as RouteResponse,
+    otherResponses: [
+      {
+        status: 200,
+        description:
+          "The topic does not exist, but the dead letters of its messages have lost their payloads.",
+        body: removalsSchema,
+      },
+    ],
     errors: ["invalid_topic", "topic_not_found", ...WRITE_ERRORS],
-    async handle({ params: { topic }, request }, context) {
-      await submitAsAdmin(context, request, { kind: "delete-topic", topic });
+    async handle({ params: { topic }, request, reply }, context) {
+      const { broker, cluster } = context;
+      let erased = NO_REMOVALS;
+      // The command erases the dead letters of a missing topic too, after which they can no longer be counted.
+      if (broker.topics.get(topic) === undefined) {
+        await cluster.readBarrier();
+        erased = await removedWithTopic(broker, topic);
+      }
+      try {
+        await submitAsAdmin(context, request, { kind: "delete-topic", topic });
+      } catch (error) {
+        const isMissing = error instanceof JangadaError && error.code === "topic_not_found";
+        if (!isMissing || !removesAny(erased)) throw error;
+        reply.code(200).type(JSON_RESPONSE_TYPE);
+        return JSON.stringify(erased);
+      }
+      return undefined;
     },
   }),
 

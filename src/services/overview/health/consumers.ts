@@ -136,9 +136,9 @@ const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
 const RULES: readonly Rule[] = [
   {
     applies: ({ isFull }) => isFull,
-    describe: ({ name }, lag) =>
+    describe: ({ name, counts }, lag) =>
       problem("backlog_refusing", true, {
-        cause: `The backlog of consumer ${name} is full, so it refuses the publishers that can be told, and keeps the messages of the others only for their retention. It is ${behind(lag)}.`,
+        cause: `The backlog of consumer ${name} is full, so it refuses the publishers that can be told, and keeps the messages of the others only for their retention. It is ${behind(lag)}, and has lost ${formatCount(counts.lost, "job")}.`,
         remedy: `Start its workers, handle its dead letters, or raise \`--session-backlog-bytes\`. If it is not used any more, remove it. To lose its oldest messages instead, run \`jangada consumer set ${name} --when-full drop\`.`,
       }),
   },

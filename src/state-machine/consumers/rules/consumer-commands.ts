@@ -4,7 +4,7 @@ import { ERROR_CODES } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import type { CommandActor } from "../../access/commands.ts";
-import { BASE_FORMAT_VERSION, SKIP_COUNTS_SINCE } from "../../cluster-version.ts";
+import { BASE_FORMAT_VERSION, LATER_JOBS_SINCE, SKIP_COUNTS_SINCE } from "../../cluster-version.ts";
 import type { Marks } from "../../command.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { redriveLetters } from "../../dead-letters/steering.ts";
@@ -166,13 +166,22 @@ export function applyDeleteConsumer({ consumers }: State, consumer: ConsumerStat
   return DONE;
 }
 
+export function sinceOfMark({ lost }: MarkBacklogCommand): number {
+  return lost === undefined ? FULL_BACKLOGS_SINCE : LATER_JOBS_SINCE;
+}
+
 export function applyMarkBacklog(
-  { clusterVersion, consumers }: State,
+  { clusterVersion, consumers, head, timeMs }: State,
   consumer: ConsumerState,
-  { isFull }: MarkBacklogCommand,
+  command: MarkBacklogCommand,
 ): CommandResult {
-  if (clusterVersion < FULL_BACKLOGS_SINCE) return UPGRADE_PENDING;
+  if (clusterVersion < sinceOfMark(command)) return UPGRADE_PENDING;
+  const { isFull, lost = 0 } = command;
   consumers.setFull(consumer, isFull);
+  if (consumer.isFull && clusterVersion >= LATER_JOBS_SINCE)
+    consumer.kept ??= { jobsThrough: head, lettersThrough: head };
+  consumer.counts.lost += lost;
+  if (lost > 0) consumer.noteLoss(timeMs);
   return DONE;
 }
 
@@ -305,6 +314,9 @@ export function applyBury(
       ...dropAt(job.position, "dead_letter", true, state.timeMs),
       letter: result.firstPosition,
     });
+  const { kept } = consumer;
+  if (kept !== null && job.position <= (job.isRedriven ? kept.lettersThrough : kept.jobsThrough))
+    consumer.kept = { ...kept, lettersThrough: result.firstPosition };
   consumer.letters.isDoomed = false;
   if (job.isAlone)
     consumer.letters.expectLate(number, { lease: job.lease, after, through: result.firstPosition });

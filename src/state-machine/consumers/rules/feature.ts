@@ -6,7 +6,7 @@
 import type { Identity } from "../../../base/access/model.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
-import { FAIR_QUOTAS_SINCE, FULL_BACKLOGS_SINCE } from "../../replay-rules.ts";
+import { FAIR_QUOTAS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import {
   ACK_CODEC,
@@ -53,6 +53,7 @@ import {
   applyPut,
   applyReceive,
   applyReport,
+  sinceOfMark,
   sinceOfPut,
   withConsumer,
 } from "./consumer-commands.ts";
@@ -146,7 +147,7 @@ export const CONSUMERS = {
       apply: applyReport,
     }),
     "mark-backlog": withConsumer<MarkBacklogCommand>({
-      since: () => FULL_BACKLOGS_SINCE,
+      since: sinceOfMark,
       codec: MARK_BACKLOG_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,

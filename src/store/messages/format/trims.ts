@@ -47,8 +47,7 @@ export type BacklogFloor = readonly [topicId: number, position: number];
 export interface Trims extends Drops {
   /**
    * The ranges in which messages are permanently missing, sorted by start position. The messages were either
-   * lost to disk damage, or were QoS 0 messages that compaction dropped. The list needs format version 3 or
-   * later.
+   * lost to disk damage, or omitted by a rewrite. The list needs format version 3 or later.
    */
   readonly lost?: readonly Hole[];
   /**

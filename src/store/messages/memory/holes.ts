@@ -16,30 +16,27 @@ export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
 }
 
 /**
- * Returns a record of missing messages (`Hole`) for the QoS 0 messages that compaction dropped from a topic,
- * up to the position `through`. Its `messages` field is set to 0 as a marker, to distinguish it from a loss
- * through disk damage.
+ * Merges the holes of a topic that begin at the same position, so that the list does not grow with each rewrite that
+ * omits messages. A hole whose `messages` is 0 is no loss for a backlog, and is kept apart from the others.
  */
-export function qos0Hole(topicId: number, through: number): Hole {
-  return { topicId, after: 0, through, messages: 0 };
-}
-
-/**
- * Removes redundant entries from a list of missing messages (`holes`). For example, "this topic's QoS 0
- * messages up to position 200 were dropped" makes the same entry for position 100 redundant. Entries for
- * messages lost to disk damage are all kept.
- */
-export function withoutCovered(holes: readonly Hole[]): Hole[] {
-  const ends = new Map<number, number>();
-  for (const { topicId, through, messages } of holes)
-    if (messages === 0) ends.set(topicId, Math.max(through, ends.get(topicId) ?? 0));
-  return Array.from(ends, ([topicId, through]) => qos0Hole(topicId, through)).concat(holesFor(holes, true));
+export function mergedHoles(holes: readonly Hole[]): Hole[] {
+  const merged = new Map<string, Hole>();
+  for (const hole of holes) {
+    const key = `${hole.topicId} ${hole.after} ${hole.messages > 0}`;
+    const { through = 0, messages = 0 } = merged.get(key) ?? {};
+    merged.set(key, {
+      ...hole,
+      through: Math.max(through, hole.through),
+      messages: messages + hole.messages,
+    });
+  }
+  return [...merged.values()];
 }
 
 /**
  * Selects the ranges of missing messages that a reader must be told about. `isBacklog` means that the reader
- * is a session catching up after being offline. It would not receive QoS 0 messages anyway, so ranges that
- * lack only those are left out.
+ * is a session catching up after being offline. Ranges that lack only what it would not receive anyway, such
+ * as QoS 0 messages, are left out.
  */
 export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readonly Hole[] {
   return isBacklog ? holes.filter(({ messages }) => messages > 0) : holes;

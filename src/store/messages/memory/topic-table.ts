@@ -38,6 +38,8 @@ export interface StoredTopicState extends TopicQos {
    * never had one.
    */
   lastPosition: number;
+  /** The position of a message that is known never to expire, or 0. See retention/expiry-sweep.ts. */
+  lastingPosition: number;
   floor: number;
   /**
    * The highest position at which retention may have removed a message that an offline persistent session
@@ -343,7 +345,7 @@ export class TopicTable {
   }
 
   /**
-   * Lowers a topic's counts of payload bytes and messages after compaction has dropped QoS 0 messages or
+   * Lowers a topic's counts of payload bytes and messages after compaction has omitted messages or
    * erased dead letters' payloads. Do not include messages that retention had already removed.
    */
   shrink(topicId: number, bytes: number, messages = 0): void {
@@ -412,6 +414,7 @@ export class TopicTable {
       firstPosition: 0,
       firstTimestampMs: 0,
       lastPosition: 0,
+      lastingPosition: 0,
       floor: 0,
       backlogFloor: 0,
       qos0Above: this.qos0.knownAbove,
