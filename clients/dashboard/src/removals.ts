@@ -21,7 +21,7 @@ export async function countRemovals(action: object): Promise<Removals> {
  * number of messages that the affected topics have.
  */
 export function lossText(removals: Removals, total = 0): string {
-  const isPart = removals.messages > 0 && removals.messages <= total;
+  const isPart = removals.messages > 0 && removals.messages <= total && !removals.deadLetters;
   const lost = isPart
     ? `${formatNumber(removals.messages)} of ${formatCount(total, "message")}`
     : removalsText(removals);
