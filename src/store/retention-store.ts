@@ -238,6 +238,11 @@ export interface RetentionPolicy extends RetentionLimits {
    * next rewrite copies their segment.
    */
   readonly gone?: ReadonlyMap<number, GoneMessages>;
+  /**
+   * The id of a topic that keeps only what `holds` says. Its messages then count towards the limit on backlogs, and
+   * take no space from other topics.
+   */
+  readonly backlogTopicId?: number | undefined;
   /** A topic's oldest messages are past their retention if they expired before this time. */
   readonly expiredBeforeMs?: number;
 }

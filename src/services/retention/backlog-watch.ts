@@ -12,7 +12,7 @@ import type { Machine } from "../../state-machine/machine.ts";
 import type { LaterJobs, RetentionStore } from "../../store/retention-store.ts";
 import type { OverviewProblem } from "../overview/base/report.ts";
 import { problem } from "../overview/health/problems.ts";
-import { NeededMessages } from "./needed-messages.ts";
+import { NeededMessages, REFUSALS_READER } from "./needed-messages.ts";
 
 export interface BacklogWatchOptions {
   readonly nodeId: string;
@@ -76,11 +76,14 @@ export class BacklogWatch {
    */
   markFull(full: ReadonlySet<number>): void {
     const { machine, isLeader, submit } = this.#options;
-    const { consumers, retention, appliedIndex, clusterVersion } = machine();
+    const { consumers, refusals, retention, appliedIndex, clusterVersion } = machine();
     this.#checkedIndex = appliedIndex;
     const losses = new Map(this.#lost);
     this.#lost.clear();
-    if (!isLeader() || (full.size + losses.size === 0 && !retention.hasFullBacklog)) return;
+    if (!isLeader()) return;
+    if (refusals.isFull !== full.has(REFUSALS_READER))
+      submit({ kind: "mark-refusals", isFull: !refusals.isFull });
+    if (full.size + losses.size === 0 && !retention.hasFullBacklog) return;
     for (const { number, isFull, kept } of consumers.all()) {
       const lost = losses.get(number);
       // A backlog that became full under an earlier cluster version is marked again, so that it stops growing.

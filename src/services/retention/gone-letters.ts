@@ -14,7 +14,7 @@ import { originalOf } from "../../state-machine/dead-letters/letter-format.ts";
 import type { Machine } from "../../state-machine/machine.ts";
 import type { ReadableStore } from "../../store/message-store.ts";
 import type { GoneMessages } from "../../store/retention-store.ts";
-import { NeededMessages } from "./needed-messages.ts";
+import { NeededMessages, REFUSALS_READER } from "./needed-messages.ts";
 
 export interface GoneLettersOptions {
   /** Returns the current state machine. This is a function because installing a snapshot replaces it. */
@@ -33,7 +33,7 @@ interface Search {
   readonly isDue: (topic: string, timestampMs: number) => boolean;
 }
 
-/** The consumer or shared subscription that handles the letters of a dead-letter topic. */
+/** The consumer, shared subscription or list of refused publishes that handles the letters of a topic. */
 interface Owner {
   readonly reader: number;
   readonly topic: string;
@@ -172,7 +172,14 @@ async function findRefused(
   return found.next < through ? found : { ...found, next: 0 };
 }
 
-function* ownersIn({ consumers, shares }: Machine): Iterable<Owner> {
+function* ownersIn({ consumers, shares, refusals }: Machine): Iterable<Owner> {
+  yield {
+    reader: REFUSALS_READER,
+    topic: DEAD_TOPIC_OF_SCHEMAS,
+    letters: refusals.letters,
+    redriven: () => [],
+    sinceMs: 0,
+  };
   for (const consumer of consumers.all()) {
     const { number: reader, name, letters, createdAtMs: sinceMs } = consumer;
     const redriven = (): number[] =>

@@ -7,7 +7,9 @@ import { asError } from "../../../common/errors.ts";
 import { IdleAwareTimer } from "../../../common/idle-aware-timer.ts";
 import { asJob } from "../../../common/job-notes.ts";
 import type { Cancel, Clock } from "../../base/runtime/clock.ts";
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../base/topic-names/topic-name.ts";
 import type { Replica } from "../../replica/applying/replica.ts";
+import { REFUSED_LETTERS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { ErasableStore, Erasure, ErasureStep } from "../../store/erasable-store.ts";
 import type {
   EarlyRemoval,
@@ -40,6 +42,8 @@ export interface SessionLoss {
   /** The number of sessions that lost messages. Shared subscriptions are not counted. */
   readonly sessions: number;
 }
+
+type HolderPolicy = Pick<RetentionPolicy, "holds" | "rankHeld" | "fullBacklog" | "backlogTopicId">;
 
 export interface ReplicaMaintenanceOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
@@ -404,7 +408,7 @@ export class ReplicaMaintenance {
    */
   #holders(): {
     readonly needed: NeededMessages;
-    readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld" | "fullBacklog">;
+    readonly policy: HolderPolicy;
   } {
     const { replica, clock } = this.#options;
     const { machine } = replica;
@@ -413,13 +417,16 @@ export class ReplicaMaintenance {
       await needed.gather(wouldGo);
       return (topicId, holders) => needed.above(topicId, holders);
     };
+    const keepsRefused = machine.clusterVersion >= REFUSED_LETTERS_SINCE;
+    const backlogTopicId = keepsRefused ? machine.topics.byName(DEAD_TOPIC_OF_SCHEMAS)?.id : undefined;
     const hasHolders = machine.sessions.size + machine.shares.byNumber.size + machine.consumers.size > 0;
-    const policy: Pick<RetentionPolicy, "holds" | "rankHeld" | "fullBacklog"> = {
+    const policy: HolderPolicy = {
       holds,
+      backlogTopicId,
       rankHeld: (table) => needed.rank(table),
       ...(machine.retention.hasFullBacklog && { fullBacklog: (topicId) => needed.fullBacklog(topicId) }),
     };
-    return { needed, policy: hasHolders ? policy : {} };
+    return { needed, policy: hasHolders || backlogTopicId !== undefined ? policy : {} };
   }
 }
 

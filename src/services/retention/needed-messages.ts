@@ -6,8 +6,9 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.ts";
-import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.ts";
+import { DEAD_TOPIC_OF_SCHEMAS, filterMatches, isWildcard } from "../../base/topic-names/topic-name.ts";
 import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { REFUSED_LETTERS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { BacklogCursor } from "../../state-machine/holdings.ts";
 import type { Machine } from "../../state-machine/machine.ts";
 import { eachFilter, lowestCursor } from "../../state-machine/sessions/session-backlog.ts";
@@ -15,7 +16,13 @@ import type { Session } from "../../state-machine/sessions/session-view.ts";
 import type { FullBacklog, HeldTable, Holders, LaterJobs } from "../../store/retention-store.ts";
 import { BacklogRanks, type Need } from "./backlog-ranks.ts";
 
-type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics" | "head">;
+type Source = Pick<
+  Machine,
+  "sessions" | "shares" | "consumers" | "refusals" | "topics" | "head" | "clusterVersion"
+>;
+
+/** The number under which the unhandled letters of refused publishes are kept, as if a consumer had them. */
+export const REFUSALS_READER = -1;
 
 const SESSIONS_PER_PAGE = 256;
 /** Separates a filter from its denied filters in a key. No filter contains it. */
@@ -344,6 +351,14 @@ export class NeededMessages {
     for (const cursor of this.#machine().shares.cursors())
       yield [cursor, cursor.hasQos0 ? this.#ofConsumers : this.#ofSessions];
     for (const cursor of this.#machine().consumers.cursors()) yield [cursor, this.#ofConsumers];
+    const { clusterVersion, refusals } = this.#machine();
+    if (clusterVersion < REFUSED_LETTERS_SINCE) return;
+    // These letters belong to no user, so they are ranked under a name of their own.
+    const owner = { reader: REFUSALS_READER, user: DEAD_TOPIC_OF_SCHEMAS, isLossless: true };
+    yield [
+      { filter: DEAD_TOPIC_OF_SCHEMAS, position: refusals.letters.cursor + 1, ...owner },
+      this.#ofConsumers,
+    ];
   }
 
   /** Visits each session that is so far behind that retention might remove messages that it has not read. */

@@ -53,11 +53,13 @@ export async function removedWithBacklogs(
 function holdsAfter({ machine, scheduler }: BacklogSources, release: BacklogRelease): Holds {
   const { endsSession = () => false, consumer } = release;
   const needed = new NeededMessages(() => {
-    const { sessions, shares, consumers, topics, head } = machine();
+    const { sessions, shares, consumers, refusals, topics, head, clusterVersion } = machine();
     return {
       shares: overriding(shares, { cursors: () => groupCursorsAfter(shares, release) }),
+      refusals,
       topics,
       head,
+      clusterVersion,
       sessions: overriding(sessions, {
         page(after, limit) {
           // An empty page ends the caller's iteration, so skip the pages that have only removed sessions.

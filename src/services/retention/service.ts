@@ -164,7 +164,7 @@ function createSizeLimit({
       };
     },
     store,
-    hasFullBacklog: () => replica.machine.retention.hasFullBacklog,
+    hasFullBacklog: () => replica.machine.retention.hasFullBacklog || replica.machine.refusals.isFull,
     directory,
     fileBytes: limits.messageSegmentBytes,
     limitBytesMin: limits.retentionBytesMin,

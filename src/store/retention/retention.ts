@@ -15,7 +15,11 @@ import {
   type Tier,
   tierOf,
 } from "../messages/memory/account.ts";
-import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.ts";
+import {
+  type StoredTopicState,
+  type TopicTable,
+  uncompressedSizeOf,
+} from "../messages/memory/topic-table.ts";
 import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.ts";
 import type {
   Capacities,
@@ -37,6 +41,12 @@ import type { Qos0Scans } from "./qos0-scan.ts";
 import { isWasteful } from "./rewrite-choice.ts";
 import { bytesByAccount, liveBytes, type SegmentUsage } from "./segment-usage.ts";
 import { type Portion, TrimPlan, type TrimPredicate } from "./trim-plan.ts";
+
+/**
+ * A topic that is all backlog counts as history while it is smaller than this fraction of the size limit. Telling the
+ * two apart measures each of its segments in every round.
+ */
+const BACKLOG_TOPIC_RATIO_MIN = 1 / 1000;
 
 export interface Segments {
   readonly catalog: SegmentCatalog;
@@ -315,6 +325,12 @@ export class RetentionRound implements RetentionOutcome {
     // would be looked up in vain in every file that the `old` topics need.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
     await this.#applyGone();
+    const backlog = table.get(this.#policy.backlogTopicId ?? 0);
+    if (
+      backlog !== undefined &&
+      uncompressedSizeOf(backlog) > BACKLOG_TOPIC_RATIO_MIN * this.#policy.bytesMax
+    )
+      await this.plan.advance([backlog], () => true);
     // Remember what the topics' own limits remove, to tell it apart later from what is evicted for lack of
     // disk space. A shallow copy suffices, because later planning replaces the map's values instead of
     // modifying them.

@@ -63,6 +63,32 @@ it("every acknowledged job is delivered, because publishes are refused while the
   await api.shows("resize", { lost: 0 });
 });
 
+it("a forgotten consumer keeps its jobs, and counts the later ones that outlast their retention", async () => {
+  const { node, api, accepted, publish, kinds } = await queue();
+  await publish(40);
+  await expect.poll(kinds).toContain("backlog_refusing");
+  const sensor = await clientAt(node, { protocolVersion: 4 });
+  const later = 60;
+  for (let count = 0; count < later; count += 1)
+    await sensor.publishAsync(count % 3 === 0 ? "resize/b" : "resize/a", `-1 ${noise(64_000)}`, { qos: 1 });
+  const sizeOf = async (topic: string): Promise<number> =>
+    (await api.do(`GET /topic?topic=${topic}`)).messages;
+  await eventually(async () => {
+    await publish(0);
+    expect((await sizeOf("resize/a")) + (await sizeOf("resize/b"))).toBeLessThan(accepted.length + 10);
+  });
+  await expect.poll(kinds).toContain("consumer_lost");
+
+  const received: number[] = [];
+  await eventually(async () => {
+    received.push(...payloadsOf(await api.drain("resize")).map(Number.parseFloat));
+    const { lost, refusing } = await api.show("resize");
+    expect([received.length + lost, refusing]).toEqual([accepted.length + later, undefined]);
+  });
+  expect(received.filter((job) => job >= 0)).toEqual(accepted);
+  expect(await publishTo(node.url, "resize/a", "again")).toBe("stored");
+});
+
 it("a full consumer that is set to drop accepts publishes again, and loses its oldest jobs", async () => {
   const { node, api, publish, kinds } = await queue();
   await publish(40);

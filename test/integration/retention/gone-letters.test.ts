@@ -1,5 +1,7 @@
 /** Tests that dead letters leave the history once they are handled, or too old for the topic that they came from. */
 import { expect, it } from "vitest";
+import { noise } from "../../../load/lib/noise.ts";
+import type { ServeConfig } from "../../../src/config/config.ts";
 import { eventually } from "../../support/eventually.ts";
 import { run } from "../cli/in-process.ts";
 import { Api, receiptsOf } from "../consumers/api.ts";
@@ -7,8 +9,8 @@ import { clientAt, started } from "../edges/stage.ts";
 import { setSchema } from "../schemas/support.ts";
 import { overviewAt, payloadsOf, putRule } from "./support.ts";
 
-async function stage() {
-  const node = await started();
+async function stage(settings: Partial<ServeConfig> = {}) {
+  const node = await started(settings);
   const api = new Api(node.url);
   await eventually(() => api.add("mail"));
   let rules = 0;
@@ -31,7 +33,7 @@ async function stage() {
     await api.shows("mail", { dead: payloads.length });
     return ids;
   };
-  return { node, api, becomes, steer, bury };
+  return { node, api, retain, becomes, steer, bury };
 }
 
 it("a letter that is discarded from the middle leaves the history, and is no loss for a redrive", async () => {
@@ -99,6 +101,70 @@ it("the letter of a refused publish has the age limit of its topic, although a r
   await becomes("$dead/$schema", ["rooms/1", "rooms/2"]);
 });
 
+it("redriven and discarded letters of refused publishes leave the history, and the others are stored once", async () => {
+  const { node, api, becomes } = await stage();
+  const allow = (maximum: number) => api.do("PUT /schemas?filter=t", { type: "number", maximum });
+  await allow(10);
+  const device = await clientAt(node, { protocolVersion: 4 });
+  for (const reading of ["31", "11", "32", "33"]) await device.publishAsync("t", reading, { qos: 1 });
+  const { jobs } = await api.do("GET /consumers/$schema/dead");
+  expect((await run(["consumer", "discard", "$schema", jobs[2].id, "--url", node.url])).code).toBe(0);
+  await becomes("$dead/$schema", ["31", "11", "33"]);
+  await allow(20);
+  await run(["consumer", "redrive", "$schema", "--url", node.url]);
+  await becomes("$dead/$schema", ["31", "33"]);
+});
+
+it("a device that floods invalid payloads costs no history, and no letter of another device", async () => {
+  const sizes = { messageSegmentBytes: 200_000, retentionBytes: 1_000_000, sessionBacklogBytes: 500_000 };
+  const { node, api, retain } = await stage(sizes);
+  await setSchema(api, "devices/#");
+  for (let count = 0; count < 14; count += 1) await api.publish("camera", noise(64_000));
+  const [broken, other] = [
+    await clientAt(node, { protocolVersion: 4 }),
+    await clientAt(node, { protocolVersion: 4 }),
+  ];
+  const sizeOf = async (topic: string): Promise<number> =>
+    (await api.do(`GET /topic?topic=${topic}`)).messages;
+  const flood = async (): Promise<void> => {
+    for (let count = 0; count < 30; count += 1)
+      await broken.publishAsync("devices/1", noise(64_000), { qos: 1 });
+    await retain();
+  };
+  await other.publishAsync("devices/2", "earlier", { qos: 1 });
+  await eventually(async () => {
+    const before = await sizeOf("$dead/$schema");
+    await flood();
+    expect(await sizeOf("$dead/$schema")).toBe(before);
+  });
+  await other.publishAsync("devices/2", "later", { qos: 1 });
+  await flood();
+
+  expect(await sizeOf("camera")).toBe(14);
+  const { jobs } = await api.do("GET /consumers/$schema/dead?limit=1000");
+  const ofOther = (jobs as { topic: string; preview: string }[]).filter(({ topic }) => topic === "devices/2");
+  expect(ofOther.map(({ preview }) => preview)).toEqual(["earlier", "later"]);
+});
+
+it("a letter that a shared subscription has discarded leaves the history", async () => {
+  const { node, api, becomes } = await stage();
+  const worker = await clientAt(node, {
+    protocolVersion: 5,
+    customHandleAcks: (_topic, _message, _packet, reject) => reject(0x80),
+  });
+  await worker.subscribeAsync("$share/crew/orders", { qos: 1 });
+  await api.publish("orders", "a", "b", "c");
+  const deadTopic = await eventually(async () => {
+    const [topic] = (await api.do("GET /topics?prefix=$dead/$share/")).topics;
+    expect(topic?.messages).toBe(3);
+    return topic.name as string;
+  });
+  const { messages } = await api.do(`GET /topic/messages?topic=${encodeURIComponent(deadTopic)}`);
+  const { code } = await run(["share", "discard", "$share/crew/orders", messages[1].id, "--url", node.url]);
+  expect(code).toBe(0);
+  await becomes(encodeURIComponent(deadTopic), ["a", "c"]);
+});
+
 it("deleting a topic that exists only in dead letters says that they were erased", async () => {
   const { node, api } = await stage();
   await setSchema(api, "patients/#");
@@ -109,6 +175,8 @@ it("deleting a topic that exists only in dead letters says that they were erased
   expect(await api.ask(deletion)).toMatchObject({ status: 200, json: { topics: 0, deadLetters: 1 } });
   expect(await api.ask(deletion)).toMatchObject({ status: 404, json: { code: "topic_not_found" } });
   const { stdout } = await run(["topics", "delete", "patients/2", "--yes", "--url", node.url]);
-  expect(stdout).toBe("there is no topic patients/2, but erased what was left of it: 1 dead letter\n");
+  expect(String(stdout)).toBe(
+    "there is no topic patients/2, but erased what was left of it: 1 dead letter\n",
+  );
   expect(await payloadsOf(node.url, "$dead/$schema")).toEqual(["", ""]);
 });

@@ -60,7 +60,7 @@ export function isLetterOfGroup({ topic }: StoredMessage): boolean {
 }
 
 /** Returns the topics and positions that a dead letter came from, including through earlier dead letters. */
-function originsOf(message: StoredMessage): (readonly [topic: string, position: number])[] {
+export function originsOf(message: StoredMessage): (readonly [topic: string, position: number])[] {
   const said = isDeadLetter(message) ? readMessageProperties(message.properties).userProperties : [];
   return said.flatMap(([name, topic], at) =>
     name === "jangada-topic" ? [[topic, Number.parseInt(said[at + 1]?.[1] ?? "", 10)] as const] : [],

@@ -1,5 +1,6 @@
 /** A simulated camera that publishes large pictures, mostly at QoS 0, and sometimes a small event at QoS 1 or 2. */
 
+import { REFUSED_LETTERS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import { contentTypeOf, payloadOf } from "../checkers/ledger.ts";
 import type { Life } from "../nodes/life.ts";
 import type { Setting } from "../nodes/setting.ts";
@@ -33,8 +34,15 @@ function publish({ profile, ledger }: Setting, life: Life, id: string, chance: C
   const body = { payload: payloadOf(id, bytes), contentType: contentTypeOf(id) };
   const messages = [{ ...body, qos, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) }];
   const topic = isEvent ? chance.pick(EVENTS) : PICTURES;
+  // A picture at QoS 0 passes the abandoned queue's full backlog, so that later jobs keep arriving.
+  const isOneWay =
+    qos === 0 &&
+    profile.hasAbandonedQueue &&
+    !profile.hasRules &&
+    life.broker.state.clusterVersion >= REFUSED_LETTERS_SINCE;
   life.submit(
     {
+      ...(isOneWay && { cannotBeTold: true }),
       kind: "publish",
       topic,
       messages,

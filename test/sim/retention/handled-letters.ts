@@ -2,6 +2,7 @@
  * Tracks which dead letters retention may remove at any time: those that were discarded, and those whose redrive has
  * ended. It asks the reference state machine about each letter, whose answers the books of consumers and groups check.
  */
+import { DEAD_TOPIC_OF_SCHEMAS } from "../../../src/base/topic-names/topic-name.ts";
 import { deadTopicOf } from "../../../src/state-machine/consumers/consumer-view.ts";
 import type { Applied } from "../../../src/state-machine/effects.ts";
 import type { Machine } from "../../../src/state-machine/machine.ts";
@@ -30,7 +31,8 @@ export class HandledLetters {
   }
 
   #isHandled({ topic, position, timestampMs }: StoredMessage): boolean {
-    const { consumers, shares } = this.#machine;
+    const { consumers, shares, refusals } = this.#machine;
+    if (topic.name === DEAD_TOPIC_OF_SCHEMAS) return !refusals.letters.isDead(position);
     for (const consumer of consumers.all()) {
       if (deadTopicOf(consumer.name) !== topic.name || consumer.createdAtMs > timestampMs) continue;
       return !consumer.isDead(position) && !consumer.awaitsRedrive(position) && !consumer.jobAt(position);

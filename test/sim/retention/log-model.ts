@@ -4,6 +4,7 @@
  */
 import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.ts";
 import type { Applied, Effect } from "../../../src/state-machine/effects.ts";
+import { isLetterOfRefusal, originsOf } from "../checkers/ledger.ts";
 import type { World } from "../world/world.ts";
 
 /** The filters of the simulated rules, most specific first, so that the model needs none of the product's ranking. */
@@ -26,6 +27,8 @@ export interface Message {
   readonly proposedAtMs: number;
   /** Whether the backlog of the consumer that no worker pulls from may have been full when it came. */
   readonly isAfterFull: boolean;
+  /** For the dead letter of a refused publish, the topic that it was meant for. */
+  readonly refusedFor: string | undefined;
 }
 
 export interface Topic {
@@ -113,10 +116,12 @@ export class LogModel {
       if (topic !== undefined) topic.goneAt = index;
     }
     if (effect.kind !== "append") return;
-    for (const { topic: ref, position, qos, payload, properties, timestampMs } of effect.messages) {
+    for (const message of effect.messages) {
+      const { topic: ref, position, qos, payload, properties, timestampMs } = message;
+      const refusedFor = isLetterOfRefusal(message) ? originsOf(message)[0]?.[0] : undefined;
       const topic = this.topics.get(ref.id) ?? { ...ref, messages: [], goneAt: Number.POSITIVE_INFINITY };
       const sizes = { payloadBytes: payload.length, propertyBytes: properties.length };
-      topic.messages.push({ position, qos, ...sizes, timestampMs, ...facts });
+      topic.messages.push({ position, qos, ...sizes, timestampMs, refusedFor, ...facts });
       this.topics.set(ref.id, topic);
       this.head = position;
       this.diskBytesMax += payload.length + properties.length + OVERHEAD_BYTES_MAX;

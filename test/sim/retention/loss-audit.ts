@@ -151,18 +151,19 @@ export class LossAudit {
 
   /**
    * Returns whether a member may lack a message although it has an older one of the same topic. Returns `undefined` if
-   * the message is neither a handled dead letter nor a job of the consumer that no worker pulls from.
+   * the message is neither a handled or refused publish's dead letter, nor a job of the consumer that no worker pulls from.
    */
   mayOmit(node: string, topicId: number, position: number): boolean | undefined {
     const topic = this.log.topics.get(topicId);
     const message = topic?.messages.find((it) => it.position === position);
     if (topic === undefined || message === undefined) return undefined;
     if (this.#isHandled(message)) return true;
-    if (!isAhead(this.log.queueCursors, topic, message)) return undefined;
+    const isJob = isAhead(this.log.queueCursors, topic, message);
+    if (!isJob && message.refusedFor === undefined) return undefined;
     if (isKeptJob(this.log, topic, message)) return false;
     const { rounds, backlogRounds } = removalsOf(this.#disks, node);
     const isAllowed = "reason" in this.#judge([...rounds, ...backlogRounds], topic, message);
-    if (isAllowed) this.#world.counts["later jobs removed"] += 1;
+    if (isAllowed && isJob) this.#world.counts["later jobs removed"] += 1;
     return isAllowed;
   }
 
@@ -197,7 +198,10 @@ export class LossAudit {
       // Skip a member that has removed the newest message. Also skip one that joined later, because the leader may not have asked that member.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
       if (this.#isHandled(newest)) continue;
-      const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
+      const rounds =
+        newest.qos === 0 || newest.refusedFor !== undefined
+          ? [...disk.rounds, ...disk.backlogRounds]
+          : disk.rounds;
       this.#world.check(
         "reason" in this.#judge(rounds, topic, newest),
         () => `retention: ${topic.name} ends while node ${node} keeps its message ${newest.position}`,

@@ -4,6 +4,7 @@
  * calculations.
  */
 import type { Clock } from "../../../src/base/runtime/clock.ts";
+import { REFUSED_LETTERS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import type { Machine } from "../../../src/state-machine/machine.ts";
 import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.ts";
 import { intercept } from "../nodes/life.ts";
@@ -17,6 +18,7 @@ import type { Floors, Progress, Round } from "./removal-rules.ts";
 
 /** After this many rounds without any change, the limits have settled, and nothing more may be evicted. */
 const QUIET_ROUNDS = 3;
+const REFUSED = "$dead/$schema";
 
 export class RemovalObserver {
   /** The size of the member's messages after its last round. */
@@ -25,6 +27,8 @@ export class RemovalObserver {
   readonly #life: MemberLife;
   readonly #laterJobs: LaterJobsCheck;
   #round: Round | null = null;
+  /** The log index at which the last round began. */
+  #previousIndex = 0;
   /** The latest reading of the member's clock. */
   #clockMs = 0;
   #packed = { bytes: 0, through: 0 };
@@ -88,6 +92,7 @@ export class RemovalObserver {
     const { restores } = life;
     const wasIntact = this.#isIntact();
     const round = this.#newRound(policy.bytesMax);
+    this.#previousIndex = round.start.index;
     losses.roundBegan(life.id, round);
     this.#round = round;
     const outcome = await run();
@@ -129,6 +134,8 @@ export class RemovalObserver {
       blockBytesMax: (profile.files?.messageSegmentBytes ?? 0) / 4,
       start: progressOf(replica.machine),
       end: progressOf(replica.machine),
+      searchedAt: this.#previousIndex,
+      keepsRefused: replica.machine.clusterVersion >= REFUSED_LETTERS_SINCE,
       clockMs: Math.max(this.#clockMs, replica.machine.timeMs),
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
@@ -209,7 +216,7 @@ function progressOf({ appliedIndex, head }: Machine): Progress {
 }
 
 /** Returns the subscribers' cursors from the replicated state. They can be trusted here, because the simulated clients check them. */
-export function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
+export function cursorsOf({ sessions, shares, consumers, refusals, topics }: Machine): Cursor[] {
   const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
     const pasts = passes.flatMap(({ historyAfter }) => historyAfter ?? []);
     return subscriptions
@@ -217,5 +224,10 @@ export function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
       .map(({ filter, since }) => ({ filter, above: Math.min(Math.max(live.through, since), ...pasts) }));
   });
   const others = [...shares.cursors(), ...consumers.cursors()];
-  return [...ofSessions, ...others.map(({ filter, position }) => ({ filter, above: position - 1 }))];
+  const refused = topics.byName(REFUSED) ? [{ filter: REFUSED, above: refusals.letters.cursor }] : [];
+  return [
+    ...ofSessions,
+    ...refused,
+    ...others.map(({ filter, position }) => ({ filter, above: position - 1 })),
+  ];
 }

@@ -51,6 +51,10 @@ export interface Round {
   readonly blockBytesMax: number;
   readonly start: Progress;
   end: Progress;
+  /** The log index at which the member's previous round began. Its search for old dead letters came after that. */
+  readonly searchedAt: number;
+  /** Whether the cluster version keeps the unhandled letters of refused publishes. */
+  readonly keepsRefused: boolean;
   /** The member's own reading of the log's time. */
   readonly clockMs: number;
   /** Whether a full disk has paused the member although the quorum needs it. Such a member still removes old messages. */
@@ -99,6 +103,13 @@ export class RemovalRules {
     if (message.position > this.#round.end.head) return { objection: "it came after the round" };
     if (isKeptJob(this.#log, topic, message))
       return { objection: "a consumer that workers pull waits for it" };
+    const { refusedFor } = message;
+    if (refusedFor !== undefined) {
+      const policies = this.#log.policiesBetween(this.#round.searchedAt, this.#round.end.index);
+      const age = policies.map((policy) => this.#agePassed(policy, refusedFor, message)).find(Boolean);
+      if (age !== undefined) return { reason: age };
+      if (this.#round.keepsRefused) return { objection: "it is the unhandled letter of a refused publish" };
+    }
     const reason = this.#policies.map((policy) => this.#limitPassed(policy, topic, message)).find(Boolean);
     const verdict = reason === undefined ? this.#judgeEviction(topic, message) : { reason };
     const isAwaited = message.qos > 0 && isAhead(this.#log.offlineCursors, topic, message);
@@ -121,16 +132,22 @@ export class RemovalRules {
     };
   }
 
+  #agePassed(policy: Policy, topic: string, message: Message): Reason | undefined {
+    const rule = ruleOf(policy, topic);
+    const own = policy.own.get(topic);
+    const ageMs = this.#ageOf(message);
+    if (own?.ageMs !== undefined) return ageMs > own.ageMs ? "a topic's age" : undefined;
+    if (rule !== undefined)
+      return ageMs > (rule.ageMs ?? Number.POSITIVE_INFINITY) ? "a rule's age" : undefined;
+    return ageMs > this.#round.settings.retentionAgeMs ? "the node's age" : undefined;
+  }
+
   #limitPassed(policy: Policy, topic: Topic, message: Message): Reason | undefined {
-    const { settings, end } = this.#round;
+    const { end } = this.#round;
     const rule = ruleOf(this.#first, topic.name);
     const own = policy.own.get(topic.name);
-    const ageMs = this.#ageOf(message);
-    if (own?.ageMs !== undefined) {
-      if (ageMs > own.ageMs) return "a topic's age";
-    } else if (rule !== undefined) {
-      if (ageMs > (rule.ageMs ?? Number.POSITIVE_INFINITY)) return "a rule's age";
-    } else if (ageMs > settings.retentionAgeMs) return "the node's age";
+    const age = this.#agePassed({ ...policy, rules: this.#first.rules }, topic.name, message);
+    if (age !== undefined) return age;
     const later = messagesBetween(topic, message.position, end.head);
     if (own?.bytes !== undefined && payloadOf(later) >= own.bytes) return "a topic's bytes";
     if (own === undefined && rule?.last !== undefined && later.length >= rule.last) return "a rule's last";

@@ -85,6 +85,20 @@ it("cluster version 11 knows neither the report nor the setting", () => {
   expect(driver.result(dropping)).toMatchObject({ code: "upgrade_pending" });
 });
 
+it("the stored formats of cluster version 13 are read and written", () => {
+  const [command, ...records] = readGolden("full-backlogs-v13.txt");
+  const envelope = envelopeOf({ kind: "mark-backlog", consumer: 1, isFull: true, lost: 300 });
+  expect(decodeEnvelope(command![1])).toEqual(envelope);
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(command![1]);
+
+  const machine = Machine.load(records.map(([key, value]) => ({ key, value })));
+  expect(machine.consumers.byName("resize")).toMatchObject({
+    isFull: true,
+    kept: { jobsThrough: 1, lettersThrough: 1 },
+    counts: { lost: 300 },
+  });
+});
+
 it("the stored formats of cluster version 12 are read and written", () => {
   const [command, ...records] = readGolden("full-backlogs-v12.txt");
   const envelope = envelopeOf({ kind: "mark-backlog", consumer: 1, isFull: true });
