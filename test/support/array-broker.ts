@@ -69,7 +69,14 @@ export abstract class ArrayBroker extends LocalBroker {
     const noFiles = new MemoryMessageStore();
     const rules = new RuleKeeper({
       machine: () => machine,
-      store: { survey: async () => [], bytes: () => 0, held: noFiles.held, stats: (id) => store.stats(id) },
+      store: {
+        survey: async () => [],
+        bytes: () => 0,
+        held: noFiles.held,
+        stats: (id) => store.stats(id),
+        read: (query) => store.read(query),
+        startOfHistory: (query) => store.startOfHistory(query),
+      },
       ...sizeServices(noFiles, machine, clock),
       clock,
       ...fixedTerms({ ageMs: 86_400_000, bytes: 2 ** 30 }, () => this.nowMs()),

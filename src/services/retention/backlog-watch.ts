@@ -66,7 +66,7 @@ export class BacklogWatch {
           ?.some(({ after, through }) => after < position && position <= through);
         if (isRemoved && state !== "bookmark") lost -= 1;
       }
-      if (lost > 0) this.#lost.set(number, lost + (this.#lost.get(number) ?? 0));
+      this.#lost.set(number, Math.max(0, lost) + (this.#lost.get(number) ?? 0));
     }
   }
 
@@ -89,7 +89,12 @@ export class BacklogWatch {
       // A backlog that became full under an earlier cluster version is marked again, so that it stops growing.
       const isUnbounded = isFull && kept === null && clusterVersion >= LATER_JOBS_SINCE;
       if (isFull !== full.has(number) || isUnbounded || lost !== undefined)
-        submit({ kind: "mark-backlog", consumer: number, isFull: full.has(number), ...(lost && { lost }) });
+        submit({
+          kind: "mark-backlog",
+          consumer: number,
+          isFull: full.has(number),
+          ...(lost !== undefined && { lost }),
+        });
     }
   }
 

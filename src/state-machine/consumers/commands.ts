@@ -286,7 +286,10 @@ export interface ReportPushCommand extends OfConsumer {
 export interface MarkBacklogCommand extends OfConsumer {
   readonly kind: "mark-backlog";
   readonly isFull: boolean;
-  /** How many of its jobs retention has removed since the last report. Added in cluster version 13. */
+  /**
+   * Set if retention has removed some of its jobs since the last report. It is the number of those that were not
+   * queued yet. Added in cluster version 13.
+   */
   readonly lost?: number;
 }
 

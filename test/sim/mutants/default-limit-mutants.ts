@@ -94,7 +94,7 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: the consumer counts them as lost",
     nodes: 1,
     conditions: LONG_FULL,
-    edits: edit("src/services/retention/backlog-watch.ts", "if (lost > 0)", "if (false)"),
+    edits: edit("src/services/retention/backlog-watch.ts", "Math.max(0, lost)", "0"),
     shows: /the full backlog has lost/,
   },
   {

@@ -176,12 +176,12 @@ export function applyMarkBacklog(
   command: MarkBacklogCommand,
 ): CommandResult {
   if (clusterVersion < sinceOfMark(command)) return UPGRADE_PENDING;
-  const { isFull, lost = 0 } = command;
+  const { isFull, lost } = command;
   consumers.setFull(consumer, isFull);
   if (consumer.isFull && clusterVersion >= LATER_JOBS_SINCE)
     consumer.kept ??= { jobsThrough: head, lettersThrough: head };
-  consumer.counts.lost += lost;
-  if (lost > 0) consumer.noteLoss(timeMs);
+  consumer.counts.lost += lost ?? 0;
+  if (lost !== undefined) consumer.noteLoss(timeMs);
   return DONE;
 }
 
