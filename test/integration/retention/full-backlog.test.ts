@@ -77,14 +77,12 @@ it("a forgotten consumer keeps its jobs, and counts the later ones that outlast 
     await publish(0);
     expect((await sizeOf("resize/a")) + (await sizeOf("resize/b"))).toBeLessThan(accepted.length + 10);
   });
-  console.log("DBG small");
   await expect.poll(kinds).toContain("consumer_lost");
 
   const received: number[] = [];
   await eventually(async () => {
     received.push(...payloadsOf(await api.drain("resize")).map(Number.parseFloat));
     const { lost, refusing } = await api.show("resize");
-    console.log("DBG", received.length, lost, refusing, accepted.length);
     expect([received.length + lost, refusing]).toEqual([accepted.length + later, undefined]);
   });
   expect(received.filter((job) => job >= 0)).toEqual(accepted);

@@ -23,6 +23,7 @@ export const LONG_FULL = withDefaults({
   disks: { sizes: [400_000], limitBytesMin: 12_000, changeMs: 60_000 },
   pictureBytes: 12_000,
   strokeMs: 4_000,
+  membershipChance: 0,
 });
 
 export const DEFAULT_LIMITS: readonly Mutant[] = [
@@ -66,7 +67,7 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: such a consumer loses nothing",
     nodes: 1,
     conditions: withDefaults({ hasAbandonedQueue: true }),
-    edits: edit("src/services/retention/needed-messages.ts", "if (isLossless)", "if (false)"),
+    edits: edit("src/services/retention/needed-messages.ts", "if (isLossless) this.#add(this.#ofLossless,", "if (false) this.#add(this.#ofLossless,"),
     shows: /a consumer that workers pull waits for it/,
   },
   {
@@ -86,7 +87,7 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: later jobs last only as long as their retention",
     nodes: 1,
     conditions: LONG_FULL,
-    edits: edit("src/store/retention/held-cuts.ts", "through: cut,", "through: 0,"),
+    edits: edit("src/services/retention/needed-messages.ts", "cursor.through !== undefined", "false"),
     shows: /came after the backlog was full/,
   },
   {
@@ -94,7 +95,11 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: the consumer counts them as lost",
     nodes: 1,
     conditions: LONG_FULL,
-    edits: edit("src/services/retention/backlog-watch.ts", "Math.max(0, lost)", "0"),
+    edits: edit(
+      "src/services/retention/backlog-watch.ts",
+      "const lost = losses.get(number)",
+      "const lost = undefined",
+    ),
     shows: /the full backlog has lost/,
   },
   {

@@ -40,7 +40,7 @@ export class LaterJobsCheck {
   readonly #life: MemberLife;
   #roundsOverLimit = 0;
   /** For each round as leader, how many jobs were missing, and how many had been counted as lost. */
-  readonly #counts: { readonly missing: number; readonly reported: number }[] = [];
+  readonly #counts: { readonly missing: number; readonly reports: number; readonly jobs: number }[] = [];
 
   constructor(setting: Setting, life: MemberLife) {
     this.#setting = setting;
@@ -67,7 +67,7 @@ export class LaterJobsCheck {
     if (!isAlone(profile) || !raft.isLeader || store.lastPosition < log.head) return;
     const above = store.trimmedThrough({ ids: [topic.id] }, 0, 0);
     const missing = messagesBetween(topic, above, log.head).length - stored.messages;
-    this.#counts.push({ missing, reported: log.queueLost });
+    this.#counts.push({ missing, ...log.queueLosses });
     const [first, before] = [this.#counts[0], this.#counts.at(-LAG_ROUNDS)];
     if (first === undefined || before === undefined) return;
     // A job that is already queued is counted only when a worker pulls it.
@@ -75,9 +75,12 @@ export class LaterJobsCheck {
       topic.messages.flatMap(({ position, isAfterFull }) => (isAfterFull ? position : [])),
     );
     const queued = [...consumer.jobs()].filter(({ position }) => later.has(position)).length;
+    const { reports, jobs } = log.queueLosses;
+    const lost = before.missing - first.missing;
     world.check(
-      log.queueLost - first.reported >= before.missing - first.missing - queued,
-      () => `retention: the full backlog has lost ${before.missing} jobs, and counts ${log.queueLost}`,
+      lost <= 0 || (reports > first.reports && jobs - first.jobs >= lost - queued),
+      () =>
+        `retention: the full backlog has lost ${before.missing} jobs, and counts ${jobs} in ${reports} reports`,
     );
   }
 }

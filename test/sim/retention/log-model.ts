@@ -70,8 +70,8 @@ export class LogModel {
   isQueueFull = false;
   /** The newest position at the time when it last became full. */
   queueFullAt = 0;
-  /** The number of its jobs that leaders have reported as lost. */
-  queueLost = 0;
+  /** How often leaders have reported that it lost jobs, and how many they have counted. */
+  queueLosses = { reports: 0, jobs: 0 };
   head = 0;
   /** An upper bound for the disk space of all messages so far. */
   diskBytesMax = 0;
@@ -160,7 +160,11 @@ export class LogModel {
       case "mark-backlog":
         if (!this.isQueueFull) this.queueFullAt = this.head;
         this.isQueueFull = command.isFull;
-        this.queueLost += command.lost ?? 0;
+        if (command.lost !== undefined)
+          this.queueLosses = {
+            reports: this.queueLosses.reports + 1,
+            jobs: this.queueLosses.jobs + command.lost,
+          };
         return;
       case "publish":
         this.#world.check(
