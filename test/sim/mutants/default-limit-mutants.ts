@@ -22,7 +22,8 @@ export const LONG_FULL = withDefaults({
   hasAbandonedQueue: true,
   disks: { sizes: [400_000], limitBytesMin: 12_000, changeMs: 60_000 },
   pictureBytes: 12_000,
-  strokeMs: 4_000,
+  hostileMs: 10_000,
+  strokeMs: 10_000,
   membershipChance: 0,
 });
 
@@ -67,7 +68,11 @@ export const DEFAULT_LIMITS: readonly Mutant[] = [
     rule: "docs/storage/retention.md: such a consumer loses nothing",
     nodes: 1,
     conditions: withDefaults({ hasAbandonedQueue: true }),
-    edits: edit("src/services/retention/needed-messages.ts", "if (isLossless) this.#add(this.#ofLossless,", "if (false) this.#add(this.#ofLossless,"),
+    edits: edit(
+      "src/services/retention/needed-messages.ts",
+      "if (isLossless) this.#add(this.#ofLossless,",
+      "if (false) this.#add(this.#ofLossless,",
+    ),
     shows: /a consumer that workers pull waits for it/,
   },
   {

@@ -108,17 +108,17 @@ export class RemovalObserver {
       const used = { ordinary: 0, protected: 0, budgeted: 0 };
       losses.checkGrowth(life.id, round, policy.capacities?.(used).ordinary === Number.POSITIVE_INFINITY);
       if (this.#setting.profile.files?.corruptionMs === 0)
-        this.#laterJobs.roundEnded(this.#laterBytesMax(round, round.disk));
+        this.#laterJobs.roundEnded(this.#laterBytesMax(policy.bytesMax, round.disk));
     }
     return outcome;
   }
 
   /** Returns what the jobs after a full backlog may take, which is known if they are plain history and the disk has room. */
-  #laterBytesMax({ settings }: Round, { availableBytes, fileBytes }: DiskRound): number {
+  #laterBytesMax(historyBytes: number, { availableBytes, fileBytes }: DiskRound): number {
     const { hasRules, topicRetention, offlineSessions, pictureBytes } = this.#setting.profile;
     const hasRoom = availableBytes > this.storedBytes + 2 * fileBytes;
     if (hasRules || topicRetention || offlineSessions > 0 || !hasRoom) return Number.POSITIVE_INFINITY;
-    return settings.retentionBytes + 2 * Math.max(fileBytes, pictureBytes);
+    return historyBytes + 2 * Math.max(fileBytes, pictureBytes);
   }
 
   /** `bytesMax` is above the configured limit during a grace period, and eviction then ranks topics against it. */
