@@ -302,10 +302,6 @@ export class ConsumerState implements Consumer {
     return this.table.get(number);
   }
 
-  jobs(): Iterable<ConsumerJob> {
-    return this.table.all();
-  }
-
   jobAt(position: number): ConsumerJob | undefined {
     for (const job of this.table.all()) if (job.position === position && job.state !== "bookmark") return job;
     return undefined;

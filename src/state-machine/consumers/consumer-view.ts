@@ -157,7 +157,6 @@ export interface Consumer {
   readonly dying: ReadonlySet<ConsumerJob>;
   /** Returns whether a bridge's user may write `topic`. */
   mayWrite(topic: string): boolean;
-  jobs(): Iterable<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
   /** Returns the unfinished jobs, including the placeholders in `bookmarks`. */
   jobs(): Iterable<ConsumerJob>;
