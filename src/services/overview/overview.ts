@@ -42,10 +42,10 @@ import { StalledConsumers } from "./health/stalled-consumers.ts";
 import { StoppedDelays } from "./health/stopped-delays.ts";
 import { MemberUrls } from "./members/member-urls.ts";
 import type { ViewsByMember } from "./members/member-views.ts";
+import { SkippedMessages } from "./skipped.ts";
 import { History, type HistorySources } from "./statistics/history.ts";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.ts";
 import { type Metered, STEP_MS } from "./statistics/meters.ts";
-import { SkippedMessages } from "./statistics/skipped.ts";
 import { searchTopics, type TopicSearch } from "./statistics/topic-ranks.ts";
 import { UnreadCounter } from "./statistics/unread.ts";
 

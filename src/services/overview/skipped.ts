@@ -2,18 +2,18 @@
  * Counts the waiting messages that an operator's change skips, for the question before it and the counters after it.
  * Like a lag, the number is an estimate if the messages are spread over thousands of topics.
  */
-import type { Removals } from "../../../base/texts/removals.ts";
-import { filterMatches } from "../../../base/topic-names/topic-name.ts";
-import { intersection } from "../../../state-machine/consumers/consumer-permissions.ts";
-import { deadTopicOf } from "../../../state-machine/consumers/consumer-view.ts";
-import type { Session } from "../../../state-machine/sessions/session-view.ts";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.ts";
-import type { BacklogRelease } from "../../retention/control.ts";
-import { ends } from "../../retention/released-groups.ts";
-import { nameOfGroup } from "../../shared-subscriptions/group-status.ts";
-import { lagSumOf, withheldSumOf } from "./consumer-terms.ts";
-import { ownBacklogOf } from "./lags.ts";
-import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./unread.ts";
+import type { Removals } from "../../base/texts/removals.ts";
+import { filterMatches } from "../../base/topic-names/topic-name.ts";
+import { intersection } from "../../state-machine/consumers/consumer-permissions.ts";
+import { deadTopicOf } from "../../state-machine/consumers/consumer-view.ts";
+import type { Session } from "../../state-machine/sessions/session-view.ts";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.ts";
+import type { BacklogRelease } from "../retention/control.ts";
+import { ends } from "../retention/released-groups.ts";
+import { nameOfGroup } from "../shared-subscriptions/group-status.ts";
+import { lagSumOf, withheldSumOf } from "./statistics/consumer-terms.ts";
+import { ownBacklogOf } from "./statistics/lags.ts";
+import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./statistics/unread.ts";
 
 /** A count of unread messages, which is added to a sum or subtracted from it. `isOffline` leaves out QoS 0. */
 interface Part {
