@@ -8,6 +8,7 @@ import type { ErrorCode } from "../../src/base/errors.ts";
 import { limits } from "../../src/base/limits/limits.ts";
 import { type Clock, systemClock } from "../../src/base/runtime/clock.ts";
 import { decodeEnvelope } from "../../src/commands/decode.ts";
+import type { WhenInvalid } from "../../src/replica/admission/ledger.ts";
 import type { SessionListener } from "../../src/replica/broker.ts";
 import { SessionEvents } from "../../src/replica/client-events.ts";
 import { withActor } from "../../src/replica/local-broker.ts";
@@ -95,9 +96,14 @@ export class FakeBroker extends ArrayBroker {
     this.#sessions.restored(before, this.machine);
   }
 
-  submit(asked: Command, done: (result: CommandResult) => void, identity?: Identity): void {
+  submit(
+    asked: Command,
+    done: (result: CommandResult) => void,
+    identity?: Identity,
+    whenInvalid?: WhenInvalid,
+  ): void {
     this.commands.push(asked);
-    const command = withActor(this.machine, asked, identity);
+    const command = withActor(this.machine, asked, identity, whenInvalid === "dead-letter");
     if (command.kind !== this.#lost) {
       this.#submitter.submit(command, done);
       return;

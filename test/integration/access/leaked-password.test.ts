@@ -10,7 +10,7 @@ const SESSION = { protocolVersion: 5, clientId: "shop", username: "shop", clean:
 
 const basic = (user: string, password: string) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
 
-/** Starts a node whose user `shop` has an offline session that is subscribed to `orders`. */
+/** Starts a node whose user `shop` has an offline session that is subscribed to `orders` and `news`. */
 async function stage(settings: Settings = {}) {
   const node = await started(settings);
   const admin = adminOf(node);
@@ -27,7 +27,7 @@ async function stage(settings: Settings = {}) {
       ...options,
     });
   const client = await connect({ password });
-  await client.subscribeAsync("orders", { qos: 1 });
+  await client.subscribeAsync(["orders", "news"], { qos: 1 });
   await client.endAsync();
   /** Resumes the session, and returns the list to which its messages are added. */
   const resume = async (newPassword: string): Promise<string[]> => {

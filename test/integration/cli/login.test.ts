@@ -157,7 +157,9 @@ it("a command that gets a 429 prints a note and retries", async () => {
   const { url } = await node((_, response, number) =>
     number === 1
       ? problem(response, 429, "rate_limited", "slower", { "retry-after": "0" })
-      : json(response, 200, { messages: 0 }),
+      : number === 2
+        ? json(response, 200, { messages: 0 })
+        : response.writeHead(204).end(),
   );
   expect(await jangada("topics delete a", { JANGADA_URL: url })).toEqual({
     out: "deleted a\n",

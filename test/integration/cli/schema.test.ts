@@ -29,7 +29,7 @@ function file(content: string | Buffer | object): string {
   return path;
 }
 
-it("check and set name the stored messages that do not match, and only check fails for them", async () => {
+it("check and a forced set name the stored messages that do not match, and only check fails for them", async () => {
   await say("pub", "old/1", '{"lat":"north"}', "--retain");
   await say("pub", "old/2", '{"lat":1}');
   await say("pub", "old/3", "{}", "--delay", "1h", "--key", "later");
@@ -40,7 +40,7 @@ it("check and set name the stored messages that do not match, and only check fai
   });
   expect(await say("schema", "check", "old/2", file(POSITION))).toMatchObject({ code: 0 });
 
-  const { code, notes } = await say("schema", "set", "old/+", file({ ...POSITION, requird: [] }));
+  const { code, notes } = await say("schema", "set", "old/+", file({ ...POSITION, requird: [] }), "--force");
   expect(code).toBe(0);
   expect(notes).toContain("requird");
   expect(notes).toMatch(/the retained message on old\/1: .*lat/);

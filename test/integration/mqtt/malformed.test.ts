@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { limits } from "../../../src/base/limits/limits.ts";
 import { until } from "../../support/until.ts";
 import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.ts";
-import { startMqtt, type TestServer } from "./support/server.ts";
+import { countLetters, startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 let bystander: RawClient;
@@ -188,21 +188,21 @@ describe("unusual input that is tolerated", () => {
     await client.expect("70 02 00 02 62 02 00 03");
   });
 
-  it("PUBLISH to a $ topic is dropped and counted, and not acknowledged", async () => {
+  it("PUBLISH to a $ topic is acknowledged, and becomes a dead letter", async () => {
     client.send(Buffer.concat([publishPacket("$SYS/x", "b", 1), bytes("34 09 00 04 '$SYS' 00 02 'b'")]));
-    await client.expectNothing();
-    expect(server.metrics.of("dropped invalid_topic")).toBe(2);
-    expect(server.broker.topics.page("$", null, 1)).toEqual([]);
+    await client.expect("40 02 00 01 50 02 00 02");
+    expect(server.broker.topics.page("$", null, 2).map(({ name }) => name)).toEqual(["$dead/$schema"]);
   });
 
   it.each([
     ["to a $ topic", "$SYS/x"],
     ["to a topic that is too deep", Array.from({ length: limits.topicLevelsMax + 1 }, () => "a").join("/")],
     ["to a topic that is too long", "a".repeat(limits.topicBytesMax + 1)],
-  ])("PUBLISH at QoS 0 %s is dropped and counted", async (_what, topic) => {
+  ])("PUBLISH at QoS 0 %s becomes a dead letter", async (_what, topic) => {
+    const before = countLetters(server);
     client.send(publishPacket(topic, "b"));
     await client.expectNothing();
-    expect(server.metrics.of("dropped invalid_topic")).toBe(1);
+    await expect.poll(() => countLetters(server)).toBe(before + 1);
   });
 
   it("a topic may consist of empty levels, spaces or U+FEFF (4.7.3, MQTT-1.5.3-3)", async () => {

@@ -6,7 +6,7 @@ import type { CommandResult } from "../../../src/state-machine/effects.ts";
 import { FakeBroker } from "../../support/fake-broker.ts";
 import { until } from "../../support/until.ts";
 import { publishPacket, RawClient } from "./support/raw-client.ts";
-import { startMqtt, type TestServer } from "./support/server.ts";
+import { countLetters, startMqtt, type TestServer } from "./support/server.ts";
 
 /** A broker that lets the test choose the result of each publish, and when it arrives. */
 class UndecidedBroker extends FakeBroker {
@@ -196,15 +196,13 @@ describe("payload sizes", () => {
   });
 });
 
-it("with auto-creation off, a publish to an unknown topic is dropped and creates no topic", async () => {
+it("with auto-creation off, a publish to an unknown topic becomes a dead letter", async () => {
   const strict = await startMqtt({ autoCreate: false });
   const other = await RawClient.connected(strict.port, "publisher");
   other.send(publishPacket("missing", "x"));
-  await other.expectNothing();
-  await until(() => strict.metrics.of("dropped topic_not_found") === 1);
   other.send(publishPacket("missing", "x", 1));
-  await until(() => strict.metrics.of("dropped topic_not_found") === 2);
-  await other.expectNothing();
+  await other.expect("40 02 00 01");
+  expect(countLetters(strict)).toBe(2);
   expect(strict.broker.topics.get("missing")).toBeUndefined();
   await strict.close();
 });

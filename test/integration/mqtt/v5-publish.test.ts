@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.ts";
 import { bytes, RawClient, subscribePacket as subscribe4 } from "./support/raw-client.ts";
-import { startMqtt, type TestServer } from "./support/server.ts";
+import { countLetters, startMqtt, type TestServer } from "./support/server.ts";
 import { connack, connected, connectPacket, publish, publishPacket, subscribe } from "./support/v5.ts";
 
 let server: TestServer;
@@ -144,10 +144,11 @@ describe("a rejected publish", () => {
     await publisher.expectNothing();
   });
 
-  it("at QoS 0 is dropped and counted", async () => {
+  it("at QoS 0 becomes a dead letter", async () => {
+    const before = countLetters(server);
     publisher.send(publishPacket("$SYS/x", "b"));
     await publisher.expectNothing();
-    expect(server.metrics.of("dropped invalid_topic")).toBe(1);
+    await expect.poll(() => countLetters(server)).toBe(before + 1);
   });
 
   it("gets the closest reason code for the broker's error (3.4.2.1)", async () => {

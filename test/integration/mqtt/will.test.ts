@@ -11,7 +11,7 @@ import {
   subscribePacket,
   text,
 } from "./support/raw-client.ts";
-import { startMqtt, type TestServer } from "./support/server.ts";
+import { countLetters, startMqtt, type TestServer } from "./support/server.ts";
 
 let server: TestServer;
 let watcher: RawClient;
@@ -81,13 +81,14 @@ it.each(["ends", "breaks"])(
   },
 );
 
-it("a will for a reserved topic is accepted in CONNECT, but never published", async () => {
+it("a will for a reserved topic is accepted in CONNECT, and becomes a dead letter", async () => {
   const bridge = await RawClient.open(server.port);
   bridge.send(connectWithWill("bridge", "$SYS/broker/uptime", "0"));
   await bridge.expect("20 02 00 00");
   bridge.drop();
   await until(() => server.broker.state.sessions.byClientId("bridge") === undefined);
-  expect(server.broker.store.messages).toEqual([]);
+  expect(server.broker.store.messages).toHaveLength(1);
+  expect(countLetters(server)).toBe(1);
 });
 
 it("the will is published once when a protocol error and a close coincide", async () => {

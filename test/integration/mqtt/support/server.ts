@@ -97,3 +97,8 @@ export async function startMqtt(
   const port = Number(address.slice(address.lastIndexOf(":") + 1));
   return { port, broker, metrics, mqttServer, close: () => mqttServer.stop() };
 }
+
+/** Counts the dead letters of refused publishes. */
+export function countLetters({ broker }: TestServer): number {
+  return broker.store.messages.filter(({ topic }) => topic.name === "$dead/$schema").length;
+}
