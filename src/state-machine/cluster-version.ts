@@ -31,6 +31,8 @@ export const QOS0_BACKLOGS_SINCE = 13;
 export const SKIP_COUNTS_SINCE = 13;
 /** A full backlog keeps only the jobs that it has, and its consumer counts the later ones that retention removes. */
 export const LATER_JOBS_SINCE = 13;
+/** A consumer that may read its new filters tracks their permissions at once, so a later grant repeats no job. */
+export const TRACKED_FILTERS_SINCE = 13;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

@@ -267,3 +267,14 @@ describe("a worker with a deny rule", () => {
     expect(node.consumer.counts.dead).toBe(1);
   });
 });
+
+it("a grant repeats no job of the topics that new filters have let an unauthorized consumer read", async () => {
+  const ofAnn = { user: "ann", workers: WORKERS };
+  const node = await nodeWith({ filters: ["jobs/a/#"] }, "jobs/a/#");
+  await node.run(change(revoke("ann", "read", "jobs/a/#")), change(grant("ann", "read", "jobs/b/#")));
+  await node.put({ ...ofAnn, filters: ["jobs/b/#"] });
+  await node.run(...many(3, () => "jobs/b/1"));
+  expect(await drain(node, "bob")).toHaveLength(3);
+  await node.run(change(grant("ann", "read", "jobs/c")));
+  expect(await drain(node, "bob")).toEqual([]);
+});

@@ -4,7 +4,12 @@ import { ERROR_CODES } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import type { CommandActor } from "../../access/commands.ts";
-import { BASE_FORMAT_VERSION, LATER_JOBS_SINCE, SKIP_COUNTS_SINCE } from "../../cluster-version.ts";
+import {
+  BASE_FORMAT_VERSION,
+  LATER_JOBS_SINCE,
+  SKIP_COUNTS_SINCE,
+  TRACKED_FILTERS_SINCE,
+} from "../../cluster-version.ts";
 import type { Marks } from "../../command.ts";
 import { publishLetter } from "../../dead-letters/rules/publish-letter.ts";
 import { redriveLetters } from "../../dead-letters/steering.ts";
@@ -147,6 +152,13 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
     // The new user gets what has waited. The topics of the former user need not be tracked any longer.
     followUser(consumer, before, state);
     if (!consumer.isUnauthorized) permissions.tracked = null;
+  } else if (
+    hasOtherFilters &&
+    permissions.tracked !== null &&
+    state.clusterVersion >= TRACKED_FILTERS_SINCE
+  ) {
+    // What the user was granted while it could read none of the former filters is not tracked yet.
+    followUser(consumer, before, state);
   }
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
