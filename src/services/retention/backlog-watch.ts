@@ -8,6 +8,7 @@ import { formatBytes } from "../../../common/format.ts";
 import type { Scheduler } from "../../../common/scheduler.ts";
 import { LATER_JOBS_SINCE } from "../../state-machine/cluster-version.ts";
 import type { Command } from "../../state-machine/command.ts";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.ts";
 import type { Machine } from "../../state-machine/machine.ts";
 import type { LaterJobs, RetentionStore } from "../../store/retention-store.ts";
 import type { OverviewProblem } from "../overview/base/report.ts";
@@ -52,21 +53,13 @@ export class BacklogWatch {
 
   /** Counts what full backlogs have lost. `needed` is that of the run of retention that chose these messages. */
   noteLaterJobs(removed: readonly LaterJobs[], needed: NeededMessages): void {
-    const byConsumer = new Map<number, Map<number, LaterJobs[]>>();
+    const byConsumer = new Map<number, LaterJobs[]>();
     for (const range of removed)
-      for (const number of needed.losersOf(range))
-        byConsumer.getOrInsert(number, new Map()).getOrInsert(range.topicId, []).push(range);
-    for (const [number, byTopic] of byConsumer) {
-      let lost = [...byTopic.values()].flat().reduce((sum, { messages }) => sum + messages, 0);
-      // A job that is already queued counts itself when a worker pulls it.
-      for (const { topicId, position, state } of this.#options.machine().consumers.byNumber(number)?.jobs() ??
-        []) {
-        const isRemoved = byTopic
-          .get(topicId)
-          ?.some(({ after, through }) => after < position && position <= through);
-        if (isRemoved && state !== "bookmark") lost -= 1;
-      }
-      this.#lost.set(number, Math.max(0, lost) + (this.#lost.get(number) ?? 0));
+      for (const number of needed.losersOf(range)) byConsumer.getOrInsert(number, []).push(range);
+    for (const [number, ranges] of byConsumer) {
+      const consumer = this.#options.machine().consumers.byNumber(number);
+      if (consumer !== undefined)
+        this.#lost.set(number, countUnqueued(consumer, ranges) + (this.#lost.get(number) ?? 0));
     }
   }
 
@@ -129,4 +122,23 @@ export class BacklogWatch {
     await needed.gatherAll();
     return store.backlogBytes((id, holders) => needed.above(id, holders));
   }
+}
+
+/**
+ * Counts the removed messages that a consumer has not queued yet. A job that is already queued counts itself when a
+ * worker pulls it, and workers may have finished others since retention chose them.
+ */
+function countUnqueued(consumer: Consumer, removed: readonly LaterJobs[]): number {
+  const open = removed.filter(
+    ({ topicId, through }) => through >= (consumer.bookmarks.get(topicId)?.position ?? consumer.cursor + 1),
+  );
+  const byTopic = Map.groupBy(open, ({ topicId }) => topicId);
+  let count = open.reduce((sum, { messages }) => sum + messages, 0);
+  for (const { topicId, position, state } of consumer.jobs()) {
+    const isRemoved = byTopic
+      .get(topicId)
+      ?.some(({ after, through }) => after < position && position <= through);
+    if (isRemoved && state !== "bookmark") count -= 1;
+  }
+  return Math.max(0, count);
 }

@@ -6,6 +6,7 @@
 import type { TopicTable } from "../messages/memory/topic-table.ts";
 import { messagesAbove } from "../messages/reading/block-reader.ts";
 import { diskBytes, type Segment, type SegmentCatalog } from "../messages/segments/segment-catalog.ts";
+import type { RetentionPolicy } from "../retention-store.ts";
 import { mayOmit, type Omissions, omissionOf } from "./omissions.ts";
 
 /** A segment is rewritten without any pause once omitted messages make up this fraction of its size. */
@@ -23,6 +24,7 @@ export interface PendingOmissions extends Omissions {
   readonly bytes: ReadonlyMap<number, number>;
   /** The time of the round. */
   readonly nowMs: number;
+  readonly onLaterJobs: RetentionPolicy["onLaterJobs"];
 }
 
 interface Parts {

@@ -60,7 +60,7 @@ export class Reclaimer {
   readonly #parts: ReclaimerParts & RewriteParts;
   #lastRewrite: RewriteRound | null = null;
   /** What the last round of retention has left for the next rewrite, and whom to tell what full backlogs lose by it. */
-  #pending: ({ readonly omissions: PendingOmissions } & Pick<RetentionPolicy, "onLaterJobs">) | null = null;
+  #pending: PendingOmissions | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, trimsFile: TrimsFile) {
@@ -179,13 +179,12 @@ export class Reclaimer {
     const pending = this.#pending;
     this.#pending = null;
     try {
-      await round.run(pending?.omissions ?? null);
+      await round.run(pending);
       this.held = await usage.held(this.#spared);
     } catch (error) {
       if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error))
         throw diskError(error, "rewriting messages");
     }
-    pending?.onLaterJobs?.(round.laterJobs);
     this.hasWork ||= round.isUnfinished;
     await this.saveCache();
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
@@ -265,7 +264,7 @@ export class Reclaimer {
     if (drops.size > 0) catalog.drop(drops);
     remove(needless);
     this.#spared = round.held;
-    this.#pending = { omissions: round.omissions, ...(onLaterJobs && { onLaterJobs }) };
+    this.#pending = round.omissions;
     onLaterJobs?.([...round.laterJobs.values()]);
     const early = round.early();
     if (early.length > 0) onEarly?.(early);

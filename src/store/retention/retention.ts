@@ -102,8 +102,8 @@ export class RetentionRound implements RetentionOutcome {
 
   /** What the next rewrite has to remove from the middle of topics. */
   get omissions(): PendingOmissions {
-    const { gone = new Map(), cutoffOf } = this.#policy;
-    return { ...this.#omitted, gone, nowMs: cutoffOf(0) };
+    const { gone = new Map(), cutoffOf, onLaterJobs } = this.#policy;
+    return { ...this.#omitted, gone, nowMs: cutoffOf(0), onLaterJobs };
   }
 
   /**

@@ -20,7 +20,7 @@ import {
 import { TopicBitmap } from "../messages/segments/topic-bitmap.ts";
 import type { SegmentWriter } from "../messages/writing/segment-writer.ts";
 import type { Hole } from "../repairs.ts";
-import type { LaterJobs, RewriteOutcome, RewritePolicy } from "../retention-store.ts";
+import type { RewriteOutcome, RewritePolicy } from "../retention-store.ts";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.ts";
 import { removeCopy } from "./copy.ts";
 import { type Copied, type CopyJob, holesOf } from "./copy-run.ts";
@@ -92,11 +92,10 @@ export class RewriteRound implements RewriteOutcome {
    * files, a file was damaged, or the run reached its limit on work.
    */
   isUnfinished = false;
-  /** What this run has omitted from backlogs, which includes what full ones have lost. */
-  readonly laterJobs: LaterJobs[] = [];
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
   #version: number;
+  #onLaterJobs: PendingOmissions["onLaterJobs"];
   readonly #appendedBytes: number;
   readonly #isFlooded: boolean;
 
@@ -211,7 +210,8 @@ export class RewriteRound implements RewriteOutcome {
   /** Rewrites the segments that have messages to remove from the middle of their topics. */
   async #omit(pending: PendingOmissions): Promise<void> {
     const { catalog, usage, writer, omissionChoice, isHeld } = this.#parts;
-    const { held, gone, bytes, nowMs } = pending;
+    const { held, gone, bytes, nowMs, onLaterJobs } = pending;
+    this.#onLaterJobs = onLaterJobs;
     if (held.size + gone.size === 0 || isHeld()) return;
     const due = new Set(await omissionChoice.due(pending));
     // Only a segment that has a successor can be replaced.
@@ -236,7 +236,6 @@ export class RewriteRound implements RewriteOutcome {
 
   #reportLosses({ removed }: Copied, omitted: Omissions["held"]): void {
     const ranges = [...removed.values()].flatMap(({ held }) => held ?? []);
-    for (const range of ranges) this.laterJobs.push(range);
     const lost = ranges.filter(
       ({ topicId, through }) => through > (omitted.get(topicId)?.lostAbove ?? through),
     );
@@ -379,6 +378,8 @@ export class RewriteRound implements RewriteOutcome {
       this.#version = catalog.version;
       recent.evict(run.lastPosition, 0);
     }
+    // Report this before a worker can miss one of the messages. Its job would then be counted as lost twice.
+    this.#onLaterJobs?.([...removed.values()].flatMap(({ held }) => held ?? []));
     if (copy !== null) await catalog.replace(run.segments, copy);
     const copyBytes = copy === null ? 0 : diskBytes(copy);
     this.writtenBytes += copyBytes;
