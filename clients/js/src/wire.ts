@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: de850ba1efd64b220aed821da9b8c51476a553e0231cbb7f14c723a5ed9397dc
+ * Hash of the schemas and these types: 80cf5e81052266bd3eda17f535ffc627b84e2fd6ebcc1fb764ea415a18d88cea
  */
 export interface components {
     schemas: {
@@ -170,6 +170,28 @@ export interface components {
                 readonly ageMs?: number | null;
                 readonly bytes?: number | null;
             };
+        };
+        readonly Removals: {
+            /** The number of topics that are deleted or lose messages. */
+            readonly topics: number;
+            /** The number of stored messages, including imported readings. */
+            readonly messages: number;
+            /** The total payload size of `messages` in bytes. */
+            readonly bytes: number;
+            /** How many of `messages` are imported readings, if any. */
+            readonly imported?: number;
+            /** The number of retained messages, if any. Each may also be one of `messages`. */
+            readonly retained?: number;
+            /** The number of dead letters that lose their payload with the topic that they came from, if any. */
+            readonly deadLetters?: number;
+            /** The number of delayed messages that are cancelled, if any. */
+            readonly delayed?: number;
+            /** True if more may be removed, because the member could not read its stored messages. */
+            readonly incomplete?: boolean;
+            /** The number of waiting messages that a session, consumer or group will not get, if any. */
+            readonly skipped?: number;
+            /** The shared subscriptions that end with their last worker's session and skip messages, if any. */
+            readonly endedGroups?: readonly string[];
         };
         readonly Erasure: {
             readonly through: number;
@@ -414,28 +436,6 @@ export interface components {
             readonly notifications?: ("off" | "local" | "both") | null;
             readonly notificationTopic?: string | null;
             readonly roundRobin?: boolean | null;
-        };
-        readonly Removals: {
-            /** The number of topics that are deleted or lose messages. */
-            readonly topics: number;
-            /** The number of stored messages, including imported readings. */
-            readonly messages: number;
-            /** The total payload size of `messages` in bytes. */
-            readonly bytes: number;
-            /** How many of `messages` are imported readings, if any. */
-            readonly imported?: number;
-            /** The number of retained messages, if any. Each may also be one of `messages`. */
-            readonly retained?: number;
-            /** The number of dead letters that lose their payload with the topic that they came from, if any. */
-            readonly deadLetters?: number;
-            /** The number of delayed messages that are cancelled, if any. */
-            readonly delayed?: number;
-            /** True if more may be removed, because the member could not read its stored messages. */
-            readonly incomplete?: boolean;
-            /** The number of waiting messages that a session, consumer or group will not get, if any. */
-            readonly skipped?: number;
-            /** The shared subscriptions that end with their last worker's session and skip messages, if any. */
-            readonly endedGroups?: readonly string[];
         };
         readonly RetentionRules: {
             readonly rules: readonly components["schemas"]["ListedRetentionRule"][];
@@ -2709,6 +2709,7 @@ export type RetentionInForce = components['schemas']['RetentionInForce'];
 export type RetentionRule = components['schemas']['RetentionRule'];
 export type TopicPage = components['schemas']['TopicPage'];
 export type TopicChange = components['schemas']['TopicChange'];
+export type Removals = components['schemas']['Removals'];
 export type Erasure = components['schemas']['Erasure'];
 export type TreePage = components['schemas']['TreePage'];
 export type TreeRow = components['schemas']['TreeRow'];
@@ -2718,7 +2719,6 @@ export type RemovingAction = components['schemas']['RemovingAction'];
 export type ConsumerChange = components['schemas']['ConsumerChange'];
 export type BridgeMapping = components['schemas']['BridgeMapping'];
 export type ConsumerSettings = components['schemas']['ConsumerSettings'];
-export type Removals = components['schemas']['Removals'];
 export type RetentionRules = components['schemas']['RetentionRules'];
 export type ListedRetentionRule = components['schemas']['ListedRetentionRule'];
 export type HistorySize = components['schemas']['HistorySize'];

@@ -81,6 +81,11 @@ export function asRedriven(message: OutgoingMessage, position: number, dateMs: n
 
 /** Returns the stream position at which a message was first published. For a redriven one, that is before its own. */
 export function publishedAt({ properties }: Pick<OutgoingMessage, "properties">, position: number): number {
-  const value = readMessageProperties(properties).userProperties.findLast(([name]) => name === REFUSED_AT);
-  return Math.min(position, Number(value?.[1]) || position);
+  try {
+    const value = readMessageProperties(properties).userProperties.findLast(([name]) => name === REFUSED_AT);
+    return Math.min(position, Number(value?.[1]) || position);
+  } catch {
+    // This runs while a Raft log entry is applied, where an error would stop every member.
+    return position;
+  }
 }

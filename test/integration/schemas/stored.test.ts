@@ -1,6 +1,7 @@
 /** Tests that schemas outlast their process, and what a new schema means for the messages that are already stored. */
 import { expect, it } from "vitest";
 import { testDirectory } from "../../support/cleanup.ts";
+import { eventually } from "../../support/eventually.ts";
 import { connectMqttJs } from "../../support/mqtt-js.ts";
 import { nodeIn, said } from "../backup/support.ts";
 import { Api } from "../consumers/api.ts";
@@ -47,7 +48,7 @@ it("a new schema changes no stored message, and a trial lists those that are inv
     ["retained", "delayed", "will", "message"].map((kind) => ({ kind, topic: "t", reason: FAULT })),
   );
 
-  await setSchema(api, "t");
+  await eventually(() => api.do("PUT /schemas?filter=t&force=true", SCHEMA));
   expect(await storedIn(api, "t")).toEqual([VALID, INVALID]);
   await refuses(api);
   expect(await api.do("PUT /schemas?filter=t", SCHEMA)).toEqual({ changed: [], warnings: [] });
