@@ -15,7 +15,7 @@ import {
   type DelayCommand,
   type OpenSessionCommand,
 } from "../state-machine/command.ts";
-import { nodeOfProcess } from "../state-machine/effects.ts";
+import { type Failed, nodeOfProcess } from "../state-machine/effects.ts";
 import { rulesOf } from "../state-machine/features.ts";
 import type { Machine } from "../state-machine/machine.ts";
 import { isLasting } from "../state-machine/refusals/rules/keep-refused.ts";
@@ -100,6 +100,10 @@ export class LocalBroker implements NodeBroker {
       identity,
       whenInvalid === "dead-letter",
     );
+    if (whenInvalid === "dead-letter" && wouldBeLost(machine, completed)) {
+      this.#admitLetter(completed, { code: "topic_not_found" }, done, identity);
+      return;
+    }
     const needsCheck = machine.schemas.size > 0 && completed.violation === undefined;
     this.#admit(
       needsCheck ? schemas.checked(completed, whenInvalid) : completed,
@@ -110,18 +114,22 @@ export class LocalBroker implements NodeBroker {
   }
 
   #admit(command: Command, done: Done, identity: Identity | undefined, whenInvalid: WhenInvalid): void {
-    const { replica, admission, submitter, schemas } = this.#options;
+    const { replica, admission, submitter } = this.#options;
     const reservation = admission.reserve(command, identity);
     if (reservation.kind !== "failed") {
       reservation.whenInvalid = whenInvalid;
       const admitted =
         whenInvalid === "refuse-at-once" ? withActor(replica.machine, command, identity, true) : command;
       submitter.submit(admitted, done, reservation);
-    } else if (whenInvalid === "dead-letter" && command.violation === undefined && isLasting(reservation)) {
-      const { code, detail = ERROR_CODES[code] } = reservation;
-      const withCode: Done = (result) => done(result.kind === "dead-lettered" ? { ...result, code } : result);
-      this.#admit(schemas.refused(command, detail), withCode, identity, whenInvalid);
-    } else done(reservation);
+    } else if (whenInvalid === "dead-letter" && command.violation === undefined && isLasting(reservation))
+      this.#admitLetter(command, reservation, done, identity);
+    else done(reservation);
+  }
+
+  #admitLetter(command: Command, refusal: Omit<Failed, "kind">, done: Done, identity?: Identity): void {
+    const { code, detail = ERROR_CODES[code] } = refusal;
+    const withCode: Done = (result) => done(result.kind === "dead-lettered" ? { ...result, code } : result);
+    this.#admit(this.#options.schemas.refused(command, detail), withCode, identity, "dead-letter");
   }
 
   schemaFaultOf(command: Command, identity?: Identity): string | null {
@@ -277,4 +285,14 @@ export function withActor(
     violation,
     cannotBeTold,
   };
+}
+
+/**
+ * Returns whether a write needs a topic that is missing, at a cluster version whose state machine makes no dead letter
+ * for that. The node then has to refuse the write itself.
+ */
+function wouldBeLost({ clusterVersion, topics }: Machine, command: Command): boolean {
+  if (clusterVersion >= REFUSED_LETTERS_SINCE || command.violation !== undefined) return false;
+  const isWrite = command.kind === "publish" || (command.kind === "receive" && !command.isStateReport);
+  return isWrite && !command.autoCreate && topics.byName(command.topic) === undefined;
 }

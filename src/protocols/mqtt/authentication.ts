@@ -7,7 +7,6 @@ import type { Permissions } from "../../base/access/permissions.ts";
 import { denialReason } from "../../base/access/refusal-cause.ts";
 import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
 import type { Cancel } from "../../base/runtime/clock.ts";
-import { nameToAuthorize } from "../../base/topic-names/invalid-names.ts";
 import { isTopicName } from "../../base/topic-names/topic-name.ts";
 import type { NodeBroker } from "../../replica/broker.ts";
 import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.ts";
@@ -18,6 +17,7 @@ import { awaitsFirstUser, NO_PROXIES, NO_USERS, refusesProxied } from "../../ser
 import type { UserAccount } from "../../services/security/usage.ts";
 import type { Will } from "../../state-machine/command.ts";
 import { nodeOfWorker } from "../../state-machine/effects.ts";
+import { isPermitted } from "../../state-machine/refusals/permitted.ts";
 import { type Connection, Pause } from "./connection.ts";
 import type { ServerContext } from "./context.ts";
 import { DELAYED_PREFIX } from "./delayed-topic.ts";
@@ -239,7 +239,7 @@ function assertSessionQuota(broker: NodeBroker, account: UserAccount, clientId: 
  * client is still accepted, because a lot of firmware always sets a will.
  */
 export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
-  return will !== null && access.permissions.mayWrite(nameToAuthorize(will.topic), id) ? will : null;
+  return will !== null && isPermitted(access.permissions, will.topic, id) ? will : null;
 }
 
 /** Returns why no message can be published to a will's topic, or `null` if its name is valid. */

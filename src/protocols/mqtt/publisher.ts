@@ -8,13 +8,13 @@
 import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.ts";
 import { ERROR_CODES, JangadaError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { nameToAuthorize } from "../../base/topic-names/invalid-names.ts";
 import { isReplyTopic, withoutReplySecret } from "../../base/topic-names/topic-name.ts";
 import type { WhenInvalid } from "../../replica/broker.ts";
 import { submitReply } from "../../services/requests/replies.ts";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.ts";
 import type { Failed } from "../../state-machine/effects.ts";
 import { createMessage, type OutgoingMessage } from "../../state-machine/message.ts";
+import { isPermitted } from "../../state-machine/refusals/permitted.ts";
 import { unfitMessage } from "../../state-machine/refusals/refused-letter.ts";
 import { writesAnything } from "../../state-machine/requests/repliers.ts";
 import { refusalMark } from "../../state-machine/schemas/commands.ts";
@@ -515,7 +515,7 @@ export class MqttPublisher implements PublishWindowOwner {
     if (code === "not_authorized") return outlivesCredentials === undefined;
     if (isReplyTopic(topic))
       return !access.permissions.mayReply(topic) || !writesAnything(access.permissions);
-    return !access.permissions.mayWrite(nameToAuthorize(topic), id);
+    return !isPermitted(access.permissions, topic, id);
   }
 
   /**

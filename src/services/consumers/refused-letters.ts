@@ -74,6 +74,7 @@ function obstacleTo(parts: RefusedParts, original: StoredMessage, nowMs: number)
   if (publisher?.kind === "bridge" && consumers.byName(publisher.name)?.mayWrite(topic.name) !== true)
     return `the bridge ${publisher.name} is gone, or may not write ${quotedTopic(original)}`;
   const user = broker.state.forbiddenUser(publisher, topic.name);
-  if (user !== null) return `its publisher ${quoted(user)} may not write ${quotedTopic(original)} now`;
+  if (user !== null)
+    return `its publisher ${quoted(user)} may not write ${quotedTopic(original)} now, or is no stored user and has no session`;
   return broker.schemaFaultOf(redriveOf(parts, original, NO_PLACE));
 }

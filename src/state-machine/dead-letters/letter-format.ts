@@ -40,11 +40,13 @@ export interface Failure {
   readonly reason: string;
   /** Whether the message had been a dead letter before. */
   readonly isRedriven: boolean;
+  /** Set if the message's properties may exceed their limit although they describe no earlier failure. */
+  readonly keepsProperties?: boolean;
 }
 
 export function letterOf(
   { message, id }: Original,
-  { attempt, reason, isRedriven }: Failure,
+  { attempt, reason, isRedriven, keepsProperties }: Failure,
   calendar: CalendarView,
 ): Letter {
   const { topic, offset, timestampMs, payload, contentType, properties, publisher } = message;
@@ -52,7 +54,7 @@ export function letterOf(
   // Keep a dead letter's properties from growing forever. A dead letter can itself be consumed and fail, and
   // each failure appends properties that say where the message came from. Once the size limit is exceeded,
   // drop those of the previous failure before appending new ones.
-  const isTooLong = properties.length > limits.messagePropertiesBytesMax;
+  const isTooLong = !keepsProperties && properties.length > limits.messagePropertiesBytesMax;
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );

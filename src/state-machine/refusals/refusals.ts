@@ -2,7 +2,7 @@
  * Holds which dead letters of refused publishes have been handled, and limits the new ones while their backlog is
  * full. It has one record, which exists once it differs from the initial state:
  *
- *     z   cursor count [after through]... isFull dropped count [client bytes]...
+ *     z   cursor count [after through]... isFull dropped count [client bytes]... count [topic clients]...
  */
 import { DeadLetters } from "../dead-letters/dead-letters.ts";
 import { clientNumberOf } from "../effects.ts";
@@ -16,9 +16,10 @@ const RECORD_VERSION_REFUSALS = 13;
 
 /**
  * While the backlog is full, this many clients may each add this many bytes of letters. So the client that has filled
- * it soon adds nothing, and the others still keep theirs.
+ * it soon adds nothing, and the others still keep theirs. Only some of the clients may begin with the same topic,
+ * because a broken device may connect with a new client id each time.
  */
-const WHILE_FULL = { clients: 1_000, bytes: 256 * 1024 } as const;
+const WHILE_FULL = { clients: 1_000, clientsPerTopic: 100, bytes: 256 * 1024 } as const;
 
 export class Refusals {
   readonly letters = new DeadLetters();
@@ -27,6 +28,8 @@ export class Refusals {
   #isFull = false;
   /** The bytes that each client has added since the backlog became full, by a hash of the publisher. */
   readonly #addedBytes = new Map<number, number>();
+  /** The number of those clients whose first letter was for each topic, by a hash of its name. */
+  readonly #clientsOfTopic = new Map<number, number>();
   #isChanged = false;
 
   get isFull(): boolean {
@@ -34,7 +37,8 @@ export class Refusals {
   }
 
   get memoryBytes(): number {
-    return COSTS.lane * (this.letters.settled.length + this.#addedBytes.size + Number(this.#isFull));
+    const entries = this.letters.settled.length + this.#addedBytes.size + this.#clientsOfTopic.size;
+    return COSTS.lane * (entries + Number(this.#isFull));
   }
 
   /** Records that `letters` has changed. */
@@ -46,19 +50,28 @@ export class Refusals {
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
     this.#addedBytes.clear();
+    this.#clientsOfTopic.clear();
     this.touch();
   }
 
   /** Returns whether a publisher may add a letter of this size, and counts it either way. */
-  admit(publisher: Publisher | null, bytes: number): boolean {
+  admit(publisher: Publisher | null, topic: string, bytes: number): boolean {
     if (!this.#isFull) return true;
     this.touch();
     const client = clientNumberOf(nameOf(publisher));
-    const added = this.#addedBytes.get(client);
-    const fits = added === undefined ? this.#addedBytes.size < WHILE_FULL.clients : added < WHILE_FULL.bytes;
-    if (fits) this.#addedBytes.set(client, (added ?? 0) + bytes);
+    const total = (this.#addedBytes.get(client) ?? 0) + bytes;
+    const fits = total <= WHILE_FULL.bytes && (this.#addedBytes.has(client) || this.#admitNewClient(topic));
+    if (fits) this.#addedBytes.set(client, total);
     else this.dropped += 1;
     return fits;
+  }
+
+  #admitNewClient(topic: string): boolean {
+    const key = clientNumberOf(topic);
+    const clients = this.#clientsOfTopic.get(key) ?? 0;
+    if (this.#addedBytes.size >= WHILE_FULL.clients || clients >= WHILE_FULL.clientsPerTopic) return false;
+    this.#clientsOfTopic.set(key, clients + 1);
+    return true;
   }
 
   writeChanges(out: RecordBatch): void {
@@ -76,8 +89,9 @@ export class Refusals {
     for (const value of [cursor, settled.length]) writer.varint(value);
     for (const { after, through } of settled) for (const value of [after, through]) writer.varint(value);
     writer.byte(Number(this.#isFull));
-    for (const value of [this.dropped, this.#addedBytes.size]) writer.varint(value);
-    for (const value of [...this.#addedBytes].flat()) writer.varint(value);
+    writer.varint(this.dropped);
+    for (const counts of [this.#addedBytes, this.#clientsOfTopic])
+      for (const value of [counts.size, ...[...counts].flat()]) writer.varint(value);
     out.put(KEY);
   }
 
@@ -89,7 +103,8 @@ export class Refusals {
     reader.list(() => this.letters.settled.push({ after: reader.varint(), through: reader.varint() }));
     this.#isFull = reader.flag();
     this.dropped = reader.varint();
-    reader.list(() => this.#addedBytes.set(reader.varint(), reader.varint()));
+    for (const counts of [this.#addedBytes, this.#clientsOfTopic])
+      reader.list(() => counts.set(reader.varint(), reader.varint()));
     reader.end();
     return true;
   }

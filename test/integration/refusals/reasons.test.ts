@@ -58,6 +58,12 @@ const REASONS: Readonly<Record<string, Reason>> = {
     // A will always creates its topic. A client that does not wait is not told what only the commit shows.
     except: /will|without an acknowledgement/,
   },
+  "a missing topic during an upgrade": {
+    settings: { autoCreate: false, maxClusterVersion: 12 },
+    told: /^(404 topic_not_found|0x90) /,
+    letter: /no such topic|does not exist|no topic/,
+    except: /^(?!MQTT 3.1.1 at QoS|.*bridge)/,
+  },
   "too many topics": {
     settings: { topicsMax: 1 },
     prepare: (api) => api.do("POST /topics", { name: "only" }),

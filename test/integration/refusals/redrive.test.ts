@@ -2,7 +2,8 @@
 import { expect, it } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.ts";
 import { connectMqttJs } from "../../support/mqtt-js.ts";
-import { run } from "../cli/in-process.ts";
+import { adminOf } from "../access/revocation-stage.ts";
+import { jangada, run } from "../cli/in-process.ts";
 import { Api } from "../consumers/api.ts";
 import { edgeOf, started } from "../edges/stage.ts";
 import { overviewAt } from "../retention/support.ts";
@@ -155,3 +156,18 @@ it.each(["delay=1h", "delay=1h&every=1h&key=k"])(
     expect((await run(["schema", "rm", "t", "--force", "--url", node.url])).code).toBe(0);
   },
 );
+
+it.each([
+  ["write house/#", ["1"]],
+  ["read house/#", []],
+])("a publish to an invalid topic by a user who may %s leaves the letters %j", async (grant, expected) => {
+  const node = await started();
+  const admin = (line: string) => jangada(line, { JANGADA_DATA_DIR: node.dataDir });
+  await admin("user add admin");
+  const password = (await admin("user add gateway")).out.trim();
+  await admin(`grant gateway ${grant}`);
+  const gateway = await connectMqttJs(node.mqttPort, { protocolVersion: 4, username: "gateway", password });
+  await gateway.publishAsync("$aws/things/pump/shadow", "1", { qos: 1 });
+  const { jobs } = await adminOf(node).call(`GET ${QUEUE}/dead`);
+  expect(jobs.map(({ preview }: { preview: string }) => preview)).toEqual(expected);
+});

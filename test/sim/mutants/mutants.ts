@@ -526,8 +526,8 @@ const ACCESS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.ts`,
-      ".mayWrite(nameToAuthorize(will.topic), clientId)",
-      "",
+      "isPermitted(state.access.permissionsOf(identity, clientId), will.topic, clientId)",
+      "true",
     ),
     conditions: USERS,
     shows: /is published, and is not due/,

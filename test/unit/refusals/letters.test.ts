@@ -1,10 +1,18 @@
 /** Tests the state machine's part in the dead letters of refused publishes. */
 import { describe, expect, it } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.ts";
+import { limits } from "../../../src/base/limits/limits.ts";
 import type { Command } from "../../../src/state-machine/command.ts";
+import { originalOf } from "../../../src/state-machine/dead-letters/letter-format.ts";
 import { createMessage } from "../../../src/state-machine/message.ts";
+import {
+  buildMessageProperties,
+  readMessageProperties,
+} from "../../../src/state-machine/message-properties.ts";
 import { clientPublisher } from "../../../src/state-machine/publisher.ts";
+import { refusedMessageOf, unfitMessage } from "../../../src/state-machine/refusals/refused-letter.ts";
 import { refusalMark } from "../../../src/state-machine/schemas/commands.ts";
+import { change, grant, user } from "../access/changes.ts";
 import { publishOf } from "../commands/arbitrary-command.ts";
 import { delayOf } from "../state-machine/delay-script.ts";
 import { appended, Driver } from "../state-machine/driver.ts";
@@ -54,6 +62,18 @@ it("an invalid will leaves no letter after a normal disconnect", () => {
   expect(topicsOf(at(13), connect, close(1, 1))).toEqual([]);
 });
 
+it("a letter keeps its obstacle and its own properties, also if these are as long as they may be", () => {
+  const userProperties = [["long", "x".repeat(limits.messagePropertiesBytesMax - 20)] as const];
+  const properties = buildMessageProperties({ ...readMessageProperties(new Uint8Array()), userProperties });
+  const message = unfitMessage(createMessage({ payload: Buffer.alloc(2_000), properties, qos: 2 }), true);
+  const driver = at(13);
+  const command = { ...publishOf("a", "x"), messages: [message], actor, violation: refusalMark("no") };
+  const [letter] = appended(driver.apply(command));
+  const refused = refusedMessageOf(originalOf(letter!, driver.machine.calendar).message);
+  expect(refused).toMatchObject({ obstacle: expect.stringContaining("too large"), message: { qos: 2 } });
+  expect(readMessageProperties(refused.message.properties).userProperties).toEqual(userProperties);
+});
+
 it("a failed condition leaves no letter", () => {
   const write = { ...publishOf("a", "x"), expirySeconds: null };
   const conditions = [{ topic: "a", versions: null, isNegated: false }];
@@ -83,14 +103,39 @@ describe("with users,", () => {
   it("a full backlog drops only the letters of a client that keeps sending", () => {
     const { driver } = withLetter();
     driver.apply({ kind: "mark-refusals", isFull: true });
-    expect(topicsOf(driver, ...Array(10).fill(refused("greedy", 100_000)))).toHaveLength(3);
+    expect(topicsOf(driver, ...Array(10).fill(refused("greedy", 100_000)))).toHaveLength(2);
     driver.checkpoint();
     driver.restart();
-    expect([refused("greedy"), refused("ana")].map((command) => topicsOf(driver, command))).toEqual([
+    expect([refused("greedy", 100_000), refused("ana")].map((command) => topicsOf(driver, command))).toEqual([
       [],
       [LETTERS],
     ]);
-    expect(driver.machine.refusals.dropped).toBe(8);
+    expect(driver.machine.refusals.dropped).toBe(9);
+  });
+
+  it("a device that always has a new name leaves room for the letters of others", () => {
+    const { driver } = withLetter();
+    driver.apply({ kind: "mark-refusals", isFull: true });
+    const admit = (clientId: string, topic: string) =>
+      driver.machine.refusals.admit(clientPublisher("", clientId), topic, 10);
+    const names = Array.from({ length: 2_000 }, (_, at) => `random-${at}`);
+    expect(names.filter((name) => admit(name, "broken"))).toHaveLength(100);
+    driver.checkpoint();
+    driver.restart();
+    expect([admit("another", "broken"), admit("sensor", "room")]).toEqual([false, true]);
+  });
+
+  it("a change of the access rules on its way does not cost a publish to an invalid topic its letter", () => {
+    const driver = withUsers();
+    const publish = by("ana", { ...publishOf("$aws/x", "x"), violation: refusalMark("no") });
+    const other = change(user("other"));
+    expect(topicsOf(driver, other, { ...publish, cannotBeTold: true })).toEqual([LETTERS]);
+  });
+
+  it("the letters of a removed user cannot be redriven with the grants of all users", () => {
+    const driver = withUsers();
+    driver.apply(change(grant("@users", "write", "#")), change({ op: "remove-user", name: "ana" }));
+    expect(driver.machine.forbiddenUser(clientPublisher("ana", ""), "a")).toBe("ana");
   });
 
   it.each([

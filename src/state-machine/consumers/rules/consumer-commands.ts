@@ -2,7 +2,6 @@
 
 import { ERROR_CODES } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import type { CommandActor } from "../../access/commands.ts";
 import {
   BASE_FORMAT_VERSION,
@@ -26,6 +25,7 @@ import {
 } from "../../effects.ts";
 import type { CommandRules } from "../../feature.ts";
 import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.ts";
+import { isPermitted } from "../../refusals/permitted.ts";
 import { isLasting, keepRefused } from "../../refusals/rules/keep-refused.ts";
 import { FULL_BACKLOGS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
@@ -361,8 +361,9 @@ export function applyReceive(
   // There is deliberately no such check for a paused bridge. A brief pause could reject message 1 but accept
   // message 2, and the resent message 1 would then be stored out of order.
   if (consumer.isUnauthorized) return CHANGED;
-  const name = command.cannotBeTold ? nameToAuthorize(command.topic) : command.topic;
-  if (!consumer.mayWrite(name)) return refuse("the bridge's user may not write it; grant the right");
+  const { topic, cannotBeTold } = command;
+  const mayWrite = cannotBeTold ? isPermitted(consumer.permissions.ofUser, topic) : consumer.mayWrite(topic);
+  if (!mayWrite) return refuse("the bridge's user may not write it; grant the right");
   if (command.violation !== undefined) {
     refuse(command.violation.reason);
     return INVALID_PAYLOAD;

@@ -100,8 +100,8 @@ function mayBeRefused(
 }
 
 /**
- * A letter has only the name of its user. The groups and grants that came with a token or a certificate therefore
- * count only while the client has a session.
+ * A letter has only the name of its user. A user that is not stored may have been removed, or its token or certificate
+ * revoked. So it counts only while its client has a session, which also has the groups and grants of its login.
  */
 function forbiddenUser(
   { access, sessions }: State,
@@ -114,8 +114,9 @@ function forbiddenUser(
   const by = user === "" ? "none" : access.user(user)?.password ? "password" : "certificate";
   const named: Identity = { by, user, groups: [], issuer: "", revision: access.revision, expiresAtMs: 0 };
   const identity = known?.user === user && by === "certificate" ? known : named;
+  const isKnown = user === "" || identity === known || access.user(user) !== undefined;
   const mayWrite =
-    access.admits(identity) && access.permissionsOf(identity, clientId).mayWrite(topic, clientId);
+    isKnown && access.admits(identity) && access.permissionsOf(identity, clientId).mayWrite(topic, clientId);
   return mayWrite ? null : user || ANONYMOUS;
 }
 

@@ -41,7 +41,7 @@ export function keepRefused(
     const user = chargedUser(state, write);
     for (const letter of lettersOf(state, write, reason)) {
       const bytes = letter.payload.length + letter.properties.length;
-      if (!state.refusals.admit(letter.publisher ?? null, bytes)) continue;
+      if (!state.refusals.admit(letter.publisher ?? null, write.topic, bytes)) continue;
       const stored = publishLetter(state, DEAD_TOPIC_OF_SCHEMAS, letter, effects, user);
       if (stored.kind === "failed") return stored;
     }
@@ -81,7 +81,7 @@ export function checkRefused(state: State, write: RefusedWrite, reason: string, 
 function* lettersOf(state: State, write: RefusedWrite, reason: string): Iterable<Letter> {
   const canRedrive = state.clusterVersion >= REFUSED_LETTERS_SINCE;
   // Like a redriven message, this one keeps its expiry, so that a redrive cannot publish it too late.
-  const failure = { attempt: 0, reason, isRedriven: canRedrive };
+  const failure = { attempt: 0, reason, isRedriven: canRedrive, keepsProperties: canRedrive };
   const publisher = publisherOfCommand(state, write);
   const topic = { id: 0, name: write.topic };
   for (const given of write.messages) {

@@ -3,12 +3,12 @@
  * notifies the node that has the connection.
  */
 
-import { nameToAuthorize } from "../../../base/topic-names/invalid-names.ts";
 import { encodeBody } from "../../delays/delay-records.ts";
 import { willKeyOf } from "../../delays/delays.ts";
 import type { DisplacedReason, EffectList } from "../../effects.ts";
 import { bodyBytes, createMessage } from "../../message.ts";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.ts";
+import { isPermitted } from "../../refusals/permitted.ts";
 import { publishOrKeep } from "../../refusals/rules/keep-refused.ts";
 import {
   ADMISSION_SINCE,
@@ -174,7 +174,7 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   const { identity, clientId, number, publisher } = session;
   const mayPublish =
     !isIdentityRevoked(state, session) &&
-    state.access.permissionsOf(identity, clientId).mayWrite(nameToAuthorize(will.topic), clientId);
+    isPermitted(state.access.permissionsOf(identity, clientId), will.topic, clientId);
   // The queue of wills has no place for a refusal, so such a will needs free disk space now.
   if (!mayPublish || (will.refusal !== undefined && effects.lacksCapacity)) {
     state.wills.dropped += 1;

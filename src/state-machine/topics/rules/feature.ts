@@ -2,8 +2,10 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.ts";
+import type { Marks, PublishCommand } from "../../command.ts";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.ts";
 import type { StoredMessage } from "../../message.ts";
+import { isPermitted } from "../../refusals/permitted.ts";
 import { FAIR_QUOTAS_SINCE, IDLE_TOPICS_SINCE } from "../../replay-rules.ts";
 import type { State } from "../../state.ts";
 import {
@@ -76,9 +78,15 @@ export const TOPICS = {
   commands: {
     publish: {
       codec: PUBLISH_CODEC,
-      isAuthorized: ({ access, hooks }, identity, { topic }, clientId) => {
+      isAuthorized: (
+        { access, hooks },
+        identity,
+        { topic, cannotBeTold }: PublishCommand & Marks,
+        clientId,
+      ) => {
         const permissions = access.permissionsOf(identity, clientId);
         if (permissions.mayWrite(topic, clientId)) return true;
+        if (cannotBeTold && isPermitted(permissions, topic, clientId)) return true;
         return (
           !permissions.denialOf("write", topic) &&
           hooks.allowsPublish.some((allows) => allows(identity, topic))
