@@ -18,7 +18,11 @@ export class ShiftedClock {
   readonly #file: string;
   #hours = 0;
 
-  constructor(directory: string) {
+  /**
+   * With `isCached`, the process sees a shift up to a second late. Otherwise it reads a file whenever it reads a clock,
+   * which makes a busy node several times slower.
+   */
+  constructor(directory: string, { isCached = false } = {}) {
     const library = faketimeLibrary();
     if (library === null) throw new Error("not installed: libfaketime (package faketime)");
     this.#file = join(directory, "clock");
@@ -26,7 +30,7 @@ export class ShiftedClock {
       "env",
       `LD_PRELOAD=${library}`,
       "DONT_FAKE_MONOTONIC=0",
-      "FAKETIME_NO_CACHE=1",
+      isCached ? "FAKETIME_CACHE_DURATION=1" : "FAKETIME_NO_CACHE=1",
       `FAKETIME_TIMESTAMP_FILE=${this.#file}`,
     ];
     this.advance(0);

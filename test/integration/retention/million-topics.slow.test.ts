@@ -22,6 +22,7 @@ const ORDERS_PER_DAY = 5_000;
 /** An order gets a message on its first day, and on this many further days. */
 const UPDATE_DAYS = 3;
 const METER_DAYS = 30;
+const DAY_MS = 86_400_000;
 const WINDOW = 5_000;
 const PASSWORD = "correct horse battery";
 const SMALL_HEAP = ["--max-old-space-size=146", "--max-semi-space-size=2"];
@@ -48,7 +49,7 @@ it.each([
   async (_, hasUsers) => {
     const directory = temporaryDirectory("million");
     const dataDir = join(directory, "data");
-    const clock = new ShiftedClock(directory);
+    const clock = new ShiftedClock(directory, { isCached: true });
     const groups = hasMemoryGroups() ? new MemoryGroups() : null;
     const inGroup = groups?.add(256) ?? [];
     const nodeArgs = groups === null ? SMALL_HEAP : [];
@@ -130,7 +131,11 @@ it.each([
       await shop.endAsync();
       clock.advance(24);
       // The jump looks like a stall to the node, so it briefly rejects requests.
-      await eventually(async () => (await connect("app")).endAsync(), 200);
+      await eventually(async () => {
+        const { headers } = await fetch(`${urlOf(node)}/healthz`);
+        expect(Date.parse(headers.get("date") ?? "") - Date.now()).toBeGreaterThan((day + 0.5) * DAY_MS);
+        await (await connect("app")).endAsync();
+      }, 200);
     }
     await expectAllReadings();
     const figures = {
