@@ -7,11 +7,13 @@ import { type EventEmitter, once } from "node:events";
 import { join } from "node:path";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
+import { withVariables } from "../../../load/campaigns/faults/tool-testbed.ts";
 import { hasMemoryGroups, MemoryGroups } from "../../../load/campaigns/harness/memory-groups.ts";
 import { metricOf } from "../../../load/lib/http-client.ts";
 import { type Server, startServer } from "../../../load/lib/server.ts";
 import { ShiftedClock } from "../../../load/lib/shifted-clock.ts";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
+import { tuneStartupOptions } from "../../../src/base/runtime/startup-options.ts";
 import { eventually } from "../../support/eventually.ts";
 import { basicAuth, sendJson, urlOf } from "../../support/http-calls.ts";
 import { connectMqttJs } from "../../support/mqtt-js.ts";
@@ -25,7 +27,13 @@ const METER_DAYS = 30;
 const DAY_MS = 86_400_000;
 const WINDOW = 5_000;
 const PASSWORD = "correct horse battery";
-const SMALL_HEAP = ["--max-old-space-size=146", "--max-semi-space-size=2"];
+/** What such a node chooses by itself. Here it cannot, because of the tests' own options and libfaketime's open file. */
+const STARTUP = tuneStartupOptions(
+  { execArgv: [], env: { NODE_OPTIONS: "" } },
+  { totalBytes: 256 * 2 ** 20, heapBytes: Number.POSITIVE_INFINITY },
+  2,
+  Number.parseInt(process.versions.node, 10),
+);
 
 /** Publishes once to each of the numbered topics, as fast as the node acknowledges. Rejects at the first refusal. */
 async function flood(client: MqttClient, prefix: string, from: number, to: number): Promise<void> {
@@ -51,8 +59,8 @@ it.each([
     const dataDir = join(directory, "data");
     const clock = new ShiftedClock(directory, { isCached: true });
     const groups = hasMemoryGroups() ? new MemoryGroups() : null;
-    const inGroup = groups?.add(256) ?? [];
-    const nodeArgs = groups === null ? SMALL_HEAP : [];
+    const inGroup = [...(groups?.add(256) ?? []), ...withVariables(STARTUP.env as Record<string, string>)];
+    const nodeArgs = STARTUP.execArgv;
     const lines: string[] = [];
     const start = (launcher: readonly string[] = []): Promise<Server> =>
       startServer({ dataDir, nodeArgs, launcher: [...inGroup, ...launcher], onLine: (it) => lines.push(it) });

@@ -91,7 +91,7 @@ export class RemovalObserver {
     if (!life.scope.alive) return run();
     const { restores } = life;
     const wasIntact = this.#isIntact();
-    const round = this.#newRound(policy.bytesMax);
+    const round = this.#newRound(policy);
     this.#previousIndex = round.start.index;
     losses.roundBegan(life.id, round);
     this.#round = round;
@@ -121,15 +121,15 @@ export class RemovalObserver {
     return historyBytes + 2 * Math.max(fileBytes, pictureBytes);
   }
 
-  /** `bytesMax` is above the configured limit during a grace period, and eviction then ranks topics against it. */
-  #newRound(bytesMax: number): Round {
+  /** The policy's `bytesMax` is above the configured limit during a grace period, and eviction then ranks topics against it. */
+  #newRound(policy: RetentionPolicy): Round {
     const { world, profile, history } = this.#setting;
     const { id, raft, replica } = this.#life;
     const settings = retentionSettingsOf(profile, id);
     this.#notePacking();
     return {
-      settings: { ...settings, retentionBytes: Math.max(settings.retentionBytes, bytesMax) },
-      disk: this.#newDiskRound(),
+      settings: { ...settings, retentionBytes: Math.max(settings.retentionBytes, policy.bytesMax) },
+      disk: this.#newDiskRound(policy),
       hasFiles: profile.files !== null,
       blockBytesMax: (profile.files?.messageSegmentBytes ?? 0) / 4,
       start: progressOf(replica.machine),
@@ -147,11 +147,11 @@ export class RemovalObserver {
     };
   }
 
-  #newDiskRound(): DiskRound | null {
+  #newDiskRound(policy: RetentionPolicy): DiskRound | null {
     const { profile, history } = this.#setting;
     const shared = history.losses.disks.get(this.#life.id);
     if (shared === undefined || profile.disks === null || profile.files === null) return null;
-    const seen = this.#seen();
+    const seen = this.#seen(policy);
     this.#quiet = { seen, rounds: seen === this.#quiet.seen ? this.#quiet.rounds + 1 : 0 };
     shared.takeLeastAvailable();
     return {
@@ -165,7 +165,7 @@ export class RemovalObserver {
   }
 
   /** Describes all that may make a round evict messages, apart from other programs and other members' disks. */
-  #seen(): string {
+  #seen(policy: RetentionPolicy): string {
     const { replica, restores } = this.#life;
     const { head, retention, topics } = replica.machine;
     const own = Array.from(topics.all(), (topic) => topic.retention);
@@ -178,7 +178,18 @@ export class RemovalObserver {
       this.#isIntact(),
       [...this.#floors()],
       this.storedBytes,
+      this.#countPastAge(policy),
     ]);
+  }
+
+  /** Counts the messages beyond their age limit. Their space then counts against the other topics until it is freed. */
+  #countPastAge(policy: RetentionPolicy): number {
+    let count = 0;
+    for (const { id, messages } of this.#setting.history.losses.log.topics.values()) {
+      const cutoffMs = policy.cutoffOf(policy.topic(id)?.ageMs ?? Number.POSITIVE_INFINITY);
+      count += messages.filter(({ timestampMs }) => timestampMs < cutoffMs).length;
+    }
+    return count;
   }
 
   #extendRound(): void {
