@@ -60,7 +60,11 @@ const MOVING =
 
 async function stateAt(api: Api): Promise<unknown> {
   const lists = await Promise.all(LISTS.map((path) => api.do(`GET ${path}`)));
-  return JSON.parse(JSON.stringify(lists), (key, value) => (MOVING.test(key) ? undefined : value));
+  return JSON.parse(JSON.stringify(lists), (key, value) => {
+    if (MOVING.test(key)) return undefined;
+    // Retention removes handled dead letters in the background.
+    return value?.name?.startsWith?.("$dead/") ? [value.name, value.nextOffset] : value;
+  });
 }
 
 async function leaderAt(api: Api): Promise<unknown> {
