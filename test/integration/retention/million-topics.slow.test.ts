@@ -14,16 +14,17 @@ import { type Server, startServer } from "../../../load/lib/server.ts";
 import { ShiftedClock } from "../../../load/lib/shifted-clock.ts";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.ts";
 import { tuneStartupOptions } from "../../../src/base/runtime/startup-options.ts";
+import { sample } from "../../support/effort.ts";
 import { eventually } from "../../support/eventually.ts";
 import { basicAuth, sendJson, urlOf } from "../../support/http-calls.ts";
 import { connectMqttJs } from "../../support/mqtt-js.ts";
 
-const TOPICS = 1_000_000;
-const ORDER_DAYS = 40;
+const WHOLE = { jobs: 1_000_000, orderDays: 40, meterDay: 30 };
+/** The node holds about 40,000 topics, so this much also evicts both jobs and orders. */
+const PART = { jobs: 200_000, orderDays: 10, meterDay: 9 };
 const ORDERS_PER_DAY = 5_000;
 /** An order gets a message on its first day, and on this many further days. */
 const UPDATE_DAYS = 3;
-const METER_DAYS = 30;
 const DAY_MS = 86_400_000;
 const WINDOW = 5_000;
 const PASSWORD = "correct horse battery";
@@ -49,12 +50,12 @@ async function flood(client: MqttClient, prefix: string, from: number, to: numbe
 }
 
 it.each([
-  ["without users", false],
-  ["with users", true],
+  ["without users", false, WHOLE],
+  ["with users", true, sample(PART, WHOLE)],
 ])(
-  "%s, a million jobs and 200,000 orders cause no refusal and no loss to a thermometer or a meter",
+  "%s, jobs and orders cause no refusal and no loss to a thermometer or a meter",
   { timeout: 3_600_000 },
-  async (_, hasUsers) => {
+  async (_, hasUsers, { jobs, orderDays, meterDay }) => {
     const directory = temporaryDirectory("million");
     const dataDir = join(directory, "data");
     const clock = new ShiftedClock(directory, { isCached: true });
@@ -109,13 +110,13 @@ it.each([
       for (const [topic, sent] of Object.entries(readings)) expect(await payloadsOf(topic)).toEqual(sent);
     };
 
-    // The meter has only one reading until a month of orders has passed.
+    // The meter has only one reading until most of the orders have come.
     await read("home/gas/meter");
     const startMs = performance.now();
     const app = await connect("app");
-    for (let done = 0; done < TOPICS; done += TOPICS / 20) {
+    for (let done = 0; done < jobs; done += jobs / 20) {
       await read("home/attic/temperature");
-      await flood(app, "jobs", done, done + TOPICS / 20);
+      await flood(app, "jobs", done, done + jobs / 20);
     }
     const seconds = Math.round((performance.now() - startMs) / 1_000);
     await expectAllReadings();
@@ -124,15 +125,15 @@ it.each([
     const kept = await metricOf(http, "jangada_topics");
     expect(problems.map(({ kind }) => kind)).toContain("removed_early");
     expect(problems.map(({ kind }) => kind)).not.toContain("memory_full");
-    expect(kept + (await metricOf(http, "jangada_topics_evicted_total"))).toBe(TOPICS + 2);
+    expect(kept + (await metricOf(http, "jangada_topics_evicted_total"))).toBe(jobs + 2);
     expect(kept).toBeGreaterThan(15_000);
 
     await node.child.stop("SIGKILL");
     node = await start(clock.launcher);
-    const orders = ORDER_DAYS * ORDERS_PER_DAY;
-    for (let day = 0; day < ORDER_DAYS + UPDATE_DAYS; day += 1) {
+    const orders = orderDays * ORDERS_PER_DAY;
+    for (let day = 0; day < orderDays + UPDATE_DAYS; day += 1) {
       await read("home/attic/temperature");
-      if (day === METER_DAYS) await read("home/gas/meter");
+      if (day === meterDay) await read("home/gas/meter");
       const shop = await connect("app");
       const oldest = Math.max(0, day - UPDATE_DAYS) * ORDERS_PER_DAY;
       await flood(shop, "orders", oldest, Math.min(orders, (day + 1) * ORDERS_PER_DAY));
