@@ -1,6 +1,6 @@
 /**
  * Reruns the tests of sessions, wills and keep-alive while every client is over its rate limit. To keep a client over
- * the limit, extra publishes (fillers) are inserted before everything that it sends. Fillers go to a reserved topic, so
+ * the limit, extra publishes (fillers) are inserted before everything that it sends. Fillers go to a forbidden topic, so
  * they count towards the limit but are never stored.
  */
 import { afterAll, afterEach, beforeEach, describe, expect, vi } from "vitest";
@@ -24,7 +24,7 @@ const SUITES = [
 ];
 const LIMITED = new Permissions(["#"], ["#"], { ...NO_LIMITS, publishesPerSecond: 500 }, true);
 /** The body of a filler publish. Its last byte is an empty property list in MQTT 5, and the payload in MQTT 3.1.1. */
-const FILLER = bytes("00 07 '$filler' 00");
+const FILLER = bytes("00 07 '_filler' 00");
 const BACKLOG = 5;
 const { frame, resume } = Client.prototype;
 const { warn } = RateLimitedLog.prototype;
@@ -57,10 +57,11 @@ function addBacklog(client: Client): void {
 
 beforeEach(() => {
   vi.spyOn(Gate.prototype, "permissionsOf").mockReturnValue(LIMITED);
+  vi.spyOn(LIMITED, "mayWrite").mockImplementation((topic) => topic !== "_filler");
   // A warning about a refused filler would start a timer, which the tests of keep-alive would take for theirs.
   vi.spyOn(RateLimitedLog.prototype, "warn").mockImplementation(function (this: RateLimitedLog, ...warning) {
     const [, facts] = warning;
-    if (!Object.values(facts).includes("$filler")) warn.apply(this, warning);
+    if (!Object.values(facts).includes("_filler")) warn.apply(this, warning);
   });
   vi.spyOn(Client.prototype, "resume").mockImplementation(function (this: Client, session) {
     resume.call(this, session);
