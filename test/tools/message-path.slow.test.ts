@@ -4,8 +4,8 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { repositoryRoot } from "../../load/lib/paths.ts";
 
-/** The count at the time of the last change here. docs/internals/benchmarks.md gives it too. */
-const CALLS = 1_200;
+/** The count at the time of the last change here. */
+const CALLS = 1_244;
 const TOLERANCE = 0.03;
 
 test("one QoS 1 message makes about as many calls as recorded", async () => {

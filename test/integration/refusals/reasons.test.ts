@@ -59,7 +59,7 @@ const REASONS: Readonly<Record<string, Reason>> = {
     except: /will|without an acknowledgement/,
   },
   "a missing topic during an upgrade": {
-    settings: { autoCreate: false, maxClusterVersion: 12 },
+    settings: { autoCreate: false, clusterVersionMax: 12 },
     told: /^(404 topic_not_found|0x90) /,
     letter: /no such topic|does not exist|no topic/,
     except: /^(?!MQTT 3.1.1 at QoS|.*bridge)/,

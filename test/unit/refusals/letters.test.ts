@@ -116,8 +116,8 @@ describe("with users,", () => {
   it("a device that always has a new name leaves room for the letters of others", () => {
     const { driver } = withLetter();
     driver.apply({ kind: "mark-refusals", isFull: true });
-    const admit = (clientId: string, topic: string) =>
-      driver.machine.refusals.admit(clientPublisher("", clientId), topic, 10);
+    const admit = (name: string, topic: string): boolean =>
+      topicsOf(driver, by(name, { ...publishOf(topic, "x"), violation: refusalMark("no") })).length > 0;
     const names = Array.from({ length: 2_000 }, (_, at) => `random-${at}`);
     expect(names.filter((name) => admit(name, "broken"))).toHaveLength(100);
     driver.checkpoint();
