@@ -151,6 +151,7 @@ describe("a documented command is adapted only in its ports, hosts and paths", (
     ["curl http://127.0.0.1:8081/topics", "curl http://127.0.0.1:21001/topics"],
     ["mosquitto_pub -t a -m b", "mosquitto_pub -p 20000 -t a -m b"],
     ["npx jangada topics ls", "node dist/jangada.js topics ls"],
+    ["echo true | npx jangada schema set a -", "echo true | node dist/jangada.js schema set a -"],
     [
       "npx jangada serve --node-id 2 --initial-cluster 1=10.0.0.1:7001,2=10.0.0.2:7001 --host 0.0.0.0",
       "node dist/jangada.js serve --node-id 2 --initial-cluster 1=127.0.0.1:22000,2=127.0.0.1:22001 --host 127.0.0.1" +

@@ -78,7 +78,7 @@ export function translated(text: string, ports: Ports, dist: string): string {
       `node ${dist}/../load/local-cluster/main.ts --mqtt-port ${ports.mqtt} --http-port ${ports.http} --peer-port ${ports.peer}`,
     );
   const ofNode = /^npx jangada serve\b/.test(here) ? nodeFlags(here, ports) : here;
-  return ofNode.replace(/(?<=^(?:\w+=\S+ )?)npx jangada\b/, `node ${dist}/jangada.js`);
+  return ofNode.replace(/(?<=^(?:\w+=\S+ )?|\| )npx jangada\b/g, `node ${dist}/jangada.js`);
 }
 
 /** Adapts a file from docs/recipes to the local ports. */
