@@ -55,14 +55,17 @@ it.each([...VERSIONS.keys()])(
 
     for (const { id } of cluster.nodes) testbed.give(id, CURRENT);
     await Promise.all(cluster.nodes.map((member) => member.start()));
-    await old.checkFeatures(cluster.nodes);
     const sites = cluster.nodes.map((member) => old.siteOf(member));
+    // Some checks use what only the newest cluster version can do with old data.
+    for (const site of sites) {
+      const version = async () => (await site.json("GET", "/overview")).behaviour;
+      await expect.poll(version, SLOWLY).toBe(NEWEST_CLUSTER_VERSION);
+    }
+    await old.checkFeatures(cluster.nodes);
     const uncommitted = await sites[0]!.history("uncommitted");
     for (const site of sites) {
       expect(await site.payloads("last")).toEqual(acknowledged);
       expect(await site.history("uncommitted")).toEqual(uncommitted);
-      const version = async () => (await site.json("GET", "/overview")).behaviour;
-      await expect.poll(version, SLOWLY).toBe(NEWEST_CLUSTER_VERSION);
     }
     await cluster.close();
     if (backup === null) return;
