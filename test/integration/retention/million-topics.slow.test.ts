@@ -70,8 +70,12 @@ it.each([
     const watch = setInterval(() => {
       peakMib = Math.max(peakMib, groups?.usedMib ?? 0);
     }, 200);
-    onTestFinished(async () => {
+    onTestFinished(async ({ task }) => {
       clearInterval(watch);
+      if (task.result?.state === "fail")
+        process.stdout.write(
+          `${[...lines.slice(-20), `killed for memory: ${groups?.hasKilled}`].join("\n")}\n`,
+        );
       await node.child.stop("SIGKILL");
       await groups?.close();
       await removeDirectory(directory);
