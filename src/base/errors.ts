@@ -222,7 +222,7 @@ export const REQUEST_ERRORS = {
   },
   schema_conflict: {
     status: 409,
-    text: "a waiting delayed message or schedule does not match the changed schema; replace or cancel it, or force the change",
+    text: "a retained value, or a waiting delayed message or schedule, does not match the changed schema; change it first, or force the change",
     manual:
       "The detail has their number and an example. See [changing a schema](backends/schemas.md#changing-a-schema).",
   },

@@ -27,7 +27,7 @@ const FILE_BYTES_MAX = 1024 * 1024;
 const options = {
   force: {
     kind: toggle(),
-    help: "set, rm: make the change even if waiting delayed messages or schedules do not match",
+    help: "set, rm: make the change even if retained values or waiting delayed messages do not match",
   },
   json: jsonOption,
   ...nodeOptions,

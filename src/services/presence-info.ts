@@ -1,5 +1,6 @@
 /**
- * Replaces the `info` of a presence's retained message once no open connection has that `info` any more.
+ * Replaces the `info` of a presence's retained message once no open connection has that `info` any more, or if
+ * a new connection asks for that.
  *
  * The state machine publishes only the first connection's `info`. A page that reconnects with other `info`
  * within the grace period would keep the old one for as long as it stays online. The correction is an ordinary
@@ -13,12 +14,14 @@ import { immediateWrite } from "../state-machine/command.ts";
 import { createMessage, type StoredMessage } from "../state-machine/message.ts";
 import { NO_PROPERTIES, withUserProperty } from "../state-machine/message-properties.ts";
 
-/** A connection that holds a presence, and has `info`. */
+/** A connection that holds a presence, and has `info` or removes it. */
 interface Connection {
   readonly topic: string;
-  readonly info: string;
+  readonly info: string | null;
   readonly identity: Identity;
   readonly clientId: string;
+  /** Whether its `info` has yet to replace that of the other connections. */
+  replacesInfo: boolean;
 }
 
 interface Watch extends Connection {
@@ -81,9 +84,12 @@ export class PresenceInfo {
   }
 
   /** Starts comparing a connection's `info` with its presence. Call this once its hold is committed. */
-  watch(hold: number, { topic, info, identity, clientId }: Connection): void {
+  watch(hold: number, connection: Connection): void {
     if (this.#watched.has(hold)) return;
-    this.#watched.set(hold, { topic, info, identity, clientId, checks: 0, nextWrite: 0 });
+    const watch = { ...connection, checks: 0, nextWrite: 0 };
+    this.#watched.set(hold, watch);
+    // A page may replace its connection before the next check, and only the first one asks for this.
+    if (watch.replacesInfo) this.#check(hold, watch);
     this.#schedule();
   }
 
@@ -112,19 +118,22 @@ export class PresenceInfo {
     const [message] = broker.messages.retained(watch.topic);
     const shown = message && announcementIn(message, broker.state.calendar.dateOf(message.timestampMs));
     if (message === undefined || shown === undefined || shown.info === watch.info) {
+      watch.replacesInfo = false;
       // Keep watching a new connection, because a write for its predecessor may still be in flight.
       if (!isNew) this.forget(hold);
       return;
     }
     const presence = broker.state.presences.byTopic(watch.topic);
     if (presence === undefined || watch.checks < watch.nextWrite) return;
-    // An older connection waits for the grace period, since the one that closed may only be reconnecting.
-    if (!isNew && broker.nowMs() < presence.endsAtMs) return;
-    const withInfo = [...presence.holders].filter((holder) => digestIn(holder.hold) !== 0);
-    // Only the oldest connection writes, so that several processes do not overwrite each other.
-    if (withInfo[0]?.hold !== hold) return;
-    const shownDigest = digestOf(shown.info);
-    if (withInfo.some((holder) => digestIn(holder.hold) === shownDigest)) return;
+    if (!watch.replacesInfo) {
+      // An older connection waits for the grace period, since the one that closed may only be reconnecting.
+      if (!isNew && broker.nowMs() < presence.endsAtMs) return;
+      const withInfo = [...presence.holders].filter((holder) => digestIn(holder.hold) !== 0);
+      // Only the oldest connection writes, so that several processes do not overwrite each other.
+      if (withInfo[0]?.hold !== hold) return;
+      const shownDigest = digestOf(shown.info);
+      if (withInfo.some((holder) => digestIn(holder.hold) === shownDigest)) return;
+    }
     watch.nextWrite = watch.checks + WRITE_CHECKS;
     this.#replace(hold, watch, message, shown.since);
   }

@@ -18,6 +18,8 @@ export interface PresenceRequest {
   readonly info: string | null;
   /** How long the client is still shown as present on `topic` after this connection closes. */
   readonly graceMs: number;
+  /** Whether `info` is shown at once, although another open connection has the `info` that is shown now. */
+  readonly replacesInfo?: boolean;
 }
 
 export interface HoldRequest extends PresenceRequest {
@@ -176,15 +178,19 @@ export class PresenceService {
       });
       return;
     }
-    const { topic, info, graceMs, clientId, identity } = request;
+    const { topic, info, graceMs, clientId, identity, replacesInfo = false } = request;
     const wasUnproposed = this.#unproposed.delete(hold);
     let isRefusedAtOnce = false;
     broker.submit(
       { kind: "hold-presence", hold, topic, info, graceMs, clientId, autoCreate },
       (result) => {
         isRefusedAtOnce = result.kind === "failed";
-        if (result.kind !== "failed" && info !== null && this.#held.has(hold) && !this.#isStopped)
-          this.#info.watch(hold, { topic, info, identity, clientId });
+        const isWatched = (info !== null || replacesInfo) && this.#held.has(hold) && !this.#isStopped;
+        if (result.kind !== "failed" && isWatched) {
+          this.#info.watch(hold, { topic, info, identity, clientId, replacesInfo });
+          // A repeated hold must not undo a later change by another connection.
+          this.#held.set(hold, { ...request, replacesInfo: false });
+        }
         told(result.kind === "failed" ? this.#failed(hold, topic, result.code) : null);
       },
       identity,

@@ -33,6 +33,8 @@ export const SKIP_COUNTS_SINCE = 13;
 export const LATER_JOBS_SINCE = 13;
 /** A consumer that may read its new filters tracks their permissions at once, so a later grant repeats no job. */
 export const TRACKED_FILTERS_SINCE = 13;
+/** A schema that is set is strict: its formats are enforced, and its patterns have JavaScript's meaning. */
+export const STRICT_SCHEMAS_SINCE = 13;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

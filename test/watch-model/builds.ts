@@ -13,8 +13,8 @@ type Edit = readonly [file: string, right: string, wrong: string];
 export const PLANTED = {
   gap: [
     "src/services/watches/watch.ts",
-    "({ timestampMs }) => timestampMs >= sinceMs",
-    "({ position }) => after === null || position <= after || position > broker.messages.trimmedThrough(filters, 0)",
+    "visibleValues(broker, this.#scope);",
+    "visibleValues(broker, this.#scope).filter(({ position }) => after === null || position <= after || position > broker.messages.trimmedThrough(this.#scope.filters, 0));",
   ],
   expiry: ["src/services/watches/expiries.ts", "expired.push(due.message);", ""],
   deletion: [
@@ -33,6 +33,28 @@ export const PLANTED = {
   ],
   "slow client": ["src/services/watches/watch.ts", "if (missed.size > 0) this.#missed = missed;", ""],
   tabs: ["clients/js/src/watching/shared-watch.ts", "const round = isInStep ?", "const round = false ?"],
+  "where, no longer met": [
+    "src/services/watches/watch-group.ts",
+    "isVisible(scope, before)",
+    "after === undefined",
+  ],
+  "where, in tabs": ["clients/js/src/tabs/tab-ports.ts", "    where,\n  ]", "]"],
+  "reached, at a node that lags": [
+    "src/protocols/http/stream/watch-plan.ts",
+    "await caughtUp(context, () => context.broker.positionOf(id))",
+    "Number.POSITIVE_INFINITY",
+  ],
+  "reached, after a restore": [
+    "src/protocols/http/stream/watch-plan.ts",
+    "))) return { lost: id };",
+    "))) return { reached: id };",
+  ],
+  "reached, in another tab": ["clients/js/src/watching/shared-watch.ts", "questions.ask(message.id);", ";"],
+  list: [
+    "clients/js/src/watching/read-rounds.ts",
+    "{ ...item, isReset: true,",
+    "{ ...item, checksum: undefined, isReset: true,",
+  ],
 } as const satisfies Record<string, Edit>;
 
 export interface Builds {

@@ -1,5 +1,6 @@
 /** The model's cluster, with a plain record of what a new reader must get. */
 import type { Clock } from "../../src/base/runtime/clock.ts";
+import { EventIds } from "../../src/replica/reading/event-id.ts";
 import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.ts";
 import type { Command, Envelope, PublishCommand } from "../../src/state-machine/command.ts";
 import { immediateWrite } from "../../src/state-machine/transactions/commands.ts";
@@ -45,6 +46,18 @@ export class Cluster {
       return matches && granted.has(levels[0]!) && !denied.has(topic) && expiresAtMs > this.#clock.nowMs();
     });
     return new Map(visible.map(([topic, { text }]) => [topic, text]));
+  }
+
+  /** The event id of the newest message. */
+  get newestId(): string {
+    return new EventIds(0, this.#replicated.tags).format(this.#head);
+  }
+
+  /** Returns whether a restore has lost the message with this event id. */
+  isLost(id: string): boolean {
+    const { streamTag, formerTags } = this.#replicated.tags;
+    const [position, , tag] = id.split("-");
+    return tag !== streamTag && Number(position) > (formerTags.find((it) => it.tag === tag)?.through ?? -1);
   }
 
   /** Sets topics in one command. An empty text clears them. */

@@ -6,12 +6,14 @@
  * - complete: no map lacks a value that is always there.
  * - together: the topics of a transaction change in the same map.
  * - unchanged: a map never changes after it was yielded, and `changed` lists its differences from the previous one.
+ * - where: a map has only values that meet the watch's condition.
+ * - reached: once `reached` has resolved, no map has a value from before that write. It fails only for a lost write.
  * - ends: a watch fails only if it may read nothing, and then yields an empty map first.
  * - clean: closed watches leave no stream behind, and no node logs an error.
  */
 import { setImmediate as microtasksDone } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import type { Jangada, WatchedValues } from "../../clients/js/src/index.ts";
+import type { Jangada, PendingWatch, WatchedValues } from "../../clients/js/src/index.ts";
 import { seededRandom } from "../../load/lib/support.ts";
 import { ManualClock } from "../support/manual-clock.ts";
 import { Browser } from "./browser.ts";
@@ -27,12 +29,24 @@ const CONSTANT = "pair/constant";
 const SETTLE_MS = 100_000;
 
 const LARGE = "x".repeat(270_000);
+/** Enough for a watch's first values to come as a list. */
+const LISTED = "x".repeat(12_000);
+/** Each value is `{"n":WRITE,"odd":0 or 1}`, with padding. */
+const CONDITIONS: Record<string, (n: number) => boolean> = {
+  "odd = 1": (n) => n % 2 === 1,
+  "n > 4": (n) => n > 4,
+};
+const numberOf = (value: unknown): number => (value as { n: number }).n;
 
 type Report = (rule: string, text: string) => void;
 
 interface Reader {
   readonly filter: string;
+  readonly where: string | undefined;
+  readonly watch: PendingWatch<WatchedValues>;
   readonly stop: AbortController;
+  /** For each topic, the number of the newest write that `reached` has confirmed since the last restore. */
+  readonly reached: Map<string, number>;
   readonly maps: { readonly values: WatchedValues; readonly copy: Map<string, unknown> }[];
 }
 
@@ -61,6 +75,8 @@ class Program {
   /** Large values fill a connection's buffer, and need several pages. */
   readonly #padding: string;
   #writes = 0;
+  #restores = 0;
+  #waits = 0;
 
   constructor({ client, Node }: Builds, seed: number, report: Report, trace?: (line: string) => void) {
     this.#random = seededRandom(seed);
@@ -69,7 +85,7 @@ class Program {
     this.#cluster = new Cluster(this.#clock, Node);
     this.#network = new Network(this.#clock, (host) => this.#cluster.nodes.get(host));
     this.#browser = new Browser(this.#clock, this.#random);
-    this.#padding = this.#random() < 0.08 ? LARGE : "";
+    this.#padding = this.#random() < 0.08 ? LARGE : this.#pick(["", "", LISTED]);
     const tabs = this.#pick([0, 1, 1, 2, 3]);
     const token = this.#pick([READER, READER, () => READER]);
     const nodes = HOSTS.map((host) => `https://${host}`);
@@ -84,7 +100,7 @@ class Program {
     const cluster = this.#cluster;
     for (const level of ["pair", "lisbon"]) cluster.toggleGrant(level);
     cluster.set(PAIR, this.#text());
-    cluster.set([CONSTANT], "constant");
+    cluster.set([CONSTANT], this.#text());
     cluster.backUp();
     this.#watch();
     const steps = this.#steps();
@@ -103,6 +119,7 @@ class Program {
     for (const host of HOSTS) cluster.start(host);
     await this.#pass(SETTLE_MS);
     for (const reader of this.#readers) this.#checkEnd(reader);
+    if (this.#waits > 0) this.#report("reached", `${this.#waits} calls never return`);
     for (const { stop } of this.#readers) stop.abort();
     await this.#pass(100);
     for (const [host, node] of [...cluster.nodes]) {
@@ -140,7 +157,21 @@ class Program {
         cluster.set([topic], this.#text());
         cluster.trimHistory();
       }),
-      "back up or restore": on(["backUp", "restore", "restore"] as const, (method) => cluster[method]()),
+      "back up or restore": on(["backUp", "restore", "restore"] as const, (method) =>
+        method === "backUp" ? cluster.backUp() : this.#restore(),
+      ),
+      reach: on(topics, (topic) => this.#reach(topic, false)),
+      "reach a lost write": on(topics, (topic) => this.#reach(topic, true)),
+      "reach at a node that lags": on(topics, (topic) => {
+        for (const node of cluster.nodes.values()) node.isLagging = true;
+        this.#reach(topic, false);
+      }),
+      "watch and clear": async () => {
+        network.latencyMs = 50;
+        this.#watch();
+        await this.#pass(this.#pick([30, 80, 130]));
+        cluster.set([this.#pick(topics)], "");
+      },
       "kill or start": on(HOSTS, (host) =>
         cluster.nodes.has(host) ? cluster.kill(host) : cluster.start(host),
       ),
@@ -157,7 +188,7 @@ class Program {
       "writes behind a large one": async () => {
         network.latencyMs = 50;
         for (const padding of [this.#random() < 0.2 ? LARGE : "", "", "", ""]) {
-          cluster.set([this.#pick(topics)], this.#text() + padding);
+          cluster.set([this.#pick(topics)], this.#text(padding));
           await this.#pass(2);
         }
       },
@@ -186,12 +217,19 @@ class Program {
   }
 
   #watch(): string {
-    const reader: Reader = { filter: this.#pick(FILTERS), stop: new AbortController(), maps: [] };
-    const options = { latest: this.#pick([undefined, undefined, "1s"]), waitForAccess: this.#random() < 0.7 };
+    const [filter, stop] = [this.#pick(FILTERS), new AbortController()];
+    const where = this.#pick([undefined, undefined, ...Object.keys(CONDITIONS)]);
+    const options = {
+      where,
+      latest: this.#pick([undefined, undefined, "1s"]),
+      waitForAccess: this.#random() < 0.7,
+    };
     const loopMs = this.#pick([0, 0, 0, 400]);
     const client = this.#pick(this.#clients);
+    const watch = client.watch(filter, { ...options, signal: stop.signal });
+    const reader: Reader = { filter, where, watch, stop, reached: new Map(), maps: [] };
     const read = async (): Promise<void> => {
-      for await (const values of client.watch(reader.filter, { ...options, signal: reader.stop.signal })) {
+      for await (const values of watch) {
         this.#checkMap(reader, values);
         if (loopMs > 0) await new Promise<void>((resolve) => this.#clock.after(loopMs, resolve));
       }
@@ -207,14 +245,57 @@ class Program {
     return `${reader.filter} ${JSON.stringify(options)} in client ${this.#clients.indexOf(client)}`;
   }
 
-  #checkMap({ filter, maps }: Reader, values: WatchedValues): void {
+  #restore(): void {
+    this.#cluster.restore();
+    this.#restores += 1;
+    for (const { reached } of this.#readers) reached.clear();
+  }
+
+  /** Writes a topic, and lets a reader wait for that write, which a restore may lose first. */
+  #reach(topic: string, isLost: boolean): void {
+    const cluster = this.#cluster;
+    const reader = this.#pick([...this.#readers]);
+    if (reader === undefined) return;
+    cluster.set([topic], this.#text());
+    const [number, id] = [this.#writes, isLost || this.#random() < 0.8 ? cluster.newestId : null];
+    if (isLost) this.#restore();
+    const restores = this.#restores;
+    const onReached = (values: WatchedValues): void => {
+      this.#log(`  ${reader.filter} has reached ${id}`);
+      if (isLost) this.#report("reached", `${id} is lost, but was reached`);
+      if (restores !== this.#restores) return;
+      reader.reached.set(topic, Math.max(number, reader.reached.get(topic) ?? 0));
+      this.#checkReached(reader, values);
+    };
+    const onFailure = ({ code }: { code: string }): void => {
+      const isExpected = code === "no_longer_kept" ? cluster.isLost(id ?? "") : code !== "no_answer";
+      if (!isExpected) this.#report("reached", `${id} fails with ${code}`);
+    };
+    this.#waits += 1;
+    void reader.watch
+      .reached(id, { timeoutMs: 10 * SETTLE_MS })
+      .then(onReached, onFailure)
+      .finally(() => (this.#waits -= 1));
+  }
+
+  #checkReached({ reached }: Reader, values: WatchedValues): void {
+    for (const [topic, number] of reached)
+      if (values.has(topic) && numberOf(values.get(topic)) < number)
+        this.#report("reached", `${shown(values)} is older than write ${number} of ${topic}`);
+  }
+
+  #checkMap(reader: Reader, values: WatchedValues): void {
+    const { filter, where, maps } = reader;
+    this.#checkReached(reader, values);
+    if (where !== undefined && ![...values.values()].map(numberOf).every(CONDITIONS[where]!))
+      this.#report("where", `${shown(values)} does not meet ${where}`);
     const copy = new Map(values);
     const before = maps.at(-1)?.copy ?? new Map<string, unknown>();
     this.#log(`  ${filter} yields ${shown(copy)}`);
     maps.push({ values, copy });
-    if (filter.endsWith("/+") && filter !== "lisbon/+" && !values.has(CONSTANT))
+    if (where === undefined && filter.endsWith("/+") && filter !== "lisbon/+" && !values.has(CONSTANT))
       this.#report("complete", shown(copy));
-    if (values.get(PAIR[0]!) !== values.get(PAIR[1]!)) this.#report("together", shown(copy));
+    if (!isDeepStrictEqual(values.get(PAIR[0]!), values.get(PAIR[1]!))) this.#report("together", shown(copy));
     const differing = [...before.keys(), ...copy.keys()].filter(
       (topic) => before.get(topic) !== copy.get(topic),
     );
@@ -222,8 +303,14 @@ class Program {
       this.#report("unchanged", `changed is ${values.changed} instead of ${differing}`);
   }
 
-  #checkEnd({ filter, maps }: Reader): void {
-    const expected = this.#cluster.expected(filter);
+  #checkEnd({ filter, where, maps }: Reader): void {
+    const all = Array.from(
+      this.#cluster.expected(filter),
+      ([topic, text]) => [topic, JSON.parse(text)] as const,
+    );
+    const expected = new Map(
+      all.filter(([, value]) => where === undefined || CONDITIONS[where]!(numberOf(value))),
+    );
     const last = maps.at(-1)?.copy;
     if (!isDeepStrictEqual(last, expected))
       this.#report("equal", `${filter} has ${last && shown(last)} instead of ${shown(expected)}`);
@@ -246,9 +333,9 @@ class Program {
     }
   }
 
-  #text(): string {
+  #text(padding = ""): string {
     this.#writes += 1;
-    return `v${this.#writes} ${this.#padding}`;
+    return JSON.stringify({ n: this.#writes, odd: this.#writes % 2, padding: this.#padding + padding });
   }
 
   #pick<const Value>(values: readonly Value[]): Value {
@@ -261,7 +348,7 @@ class Program {
 }
 
 function shown(values: ReadonlyMap<string, unknown>): string {
-  return `{${Array.from(values, ([topic, value]) => `${topic}: ${String(value).split(" ")[0]}`)
+  return `{${Array.from(values, ([topic, value]) => `${topic}: ${numberOf(value)}`)
     .sort()
     .join(", ")}}`;
 }

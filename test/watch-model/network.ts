@@ -49,21 +49,26 @@ export class Network {
       };
       const node = this.isOffline || signal.aborted ? undefined : this.#nodeAt(url.hostname);
       if (node === undefined) return push("error");
-      const hangUp = node.serve(url, init, {
-        respond(status, headers) {
-          if (!isMuted)
-            resolve({ status, headers: new Headers(headers), body: { getReader: () => ({ read }) } });
+      const hangUp = node.serve(
+        url,
+        { ...init, headers: { ...init.headers, "accept-encoding": "gzip" } },
+        {
+          respond(status, headers) {
+            if (!isMuted)
+              resolve({ status, headers: new Headers(headers), body: { getReader: () => ({ read }) } });
+          },
+          write: (bytes, done) =>
+            void this.#clock.after(this.latencyMs, () => {
+              // The bytes arrive in two parts, so that a break can cut an event.
+              const middle = bytes.length >> 1;
+              if (!isMuted)
+                for (const part of [bytes.subarray(0, middle), bytes.subarray(middle)]) push(part);
+              done();
+            }),
+          end: () => isMuted || push("end"),
+          fail: () => isMuted || close(false),
         },
-        write: (bytes, done) =>
-          void this.#clock.after(this.latencyMs, () => {
-            // The bytes arrive in two parts, so that a break can cut an event.
-            const middle = bytes.length >> 1;
-            if (!isMuted) for (const part of [bytes.subarray(0, middle), bytes.subarray(middle)]) push(part);
-            done();
-          }),
-        end: () => isMuted || push("end"),
-        fail: () => isMuted || close(false),
-      });
+      );
       const close = (isSilent: boolean): void => {
         this.#open.delete(close);
         isMuted = true;

@@ -14,6 +14,7 @@ import { problemOfError } from "../../src/protocols/http/problem.ts";
 import type { RouteContext } from "../../src/protocols/http/routes/route.ts";
 import { openSharedStreams } from "../../src/protocols/http/routes/shared-streams.ts";
 import { openStream } from "../../src/protocols/http/routes/stream-opening.ts";
+import { listValues } from "../../src/protocols/http/routes/watch-list.ts";
 import { createStreamFormats } from "../../src/protocols/http/stream/stream-formats.ts";
 import { EventStreams } from "../../src/protocols/http/stream/streams.ts";
 import { AccessEvents } from "../../src/replica/client-events.ts";
@@ -41,6 +42,12 @@ export interface Link {
   write(bytes: Uint8Array, done: () => void): void;
   end(): void;
   fail(): void;
+}
+
+interface Sent {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | Buffer;
 }
 
 const ignore = (): void => undefined;
@@ -98,6 +105,8 @@ export class ModelNode {
       audit: { refused: ignore },
       warnings: { to: () => ignore },
       streamFormats: createStreamFormats(broker),
+      watchLists: { run: (_user: string, _response: object, work: () => unknown) => work() },
+      responseBudget: { make: (_response: object, _bytes: number, work: () => unknown) => work() },
     } as unknown as RouteContext;
     const { buffers } = buffersOf(clock, new BufferPool(2 ** 26));
     this.#context = { ...context, guard: new Guard(context), streams: new EventStreams(context, buffers) };
@@ -149,19 +158,31 @@ export class ModelNode {
       if (!socket.writableFinished) link.fail();
       response.emit("close");
     });
-    this.#open(response as never, init.body).catch((error: unknown) => {
-      if (!(error instanceof JangadaError)) this.errors.push(error);
-      const { status, headers, body } = problemOfError(error);
+    const send = ({ status, headers, body }: Sent): void => {
       link.respond(status, headers);
       socket.end(body, () => link.end());
-    });
+    };
+    this.#open(response as never, init.body).then(
+      (sent) => sent && send(sent),
+      (error: unknown) => {
+        if (!(error instanceof JangadaError)) this.errors.push(error);
+        send(problemOfError(error));
+      },
+    );
     return () => void socket.destroy();
   }
 
-  async #open(response: Parameters<typeof openSharedStreams>[1], body: string | undefined): Promise<unknown> {
+  async #open(
+    response: Parameters<typeof openSharedStreams>[1],
+    body: string | undefined,
+  ): Promise<Sent | undefined> {
     const context = this.#context;
     const { url = "", headers } = response.req;
-    if (body !== undefined) return openSharedStreams(context, response, JSON.parse(body));
+    if (body !== undefined) return void (await openSharedStreams(context, response, JSON.parse(body)));
+    if (url.includes("&list=true")) {
+      const call = { response, url, isSingle: false, warn: ignore };
+      return { status: 200, headers: {}, body: await listValues(context, { type: ignore } as never, call) };
+    }
     const output = () => context.streams.outputOf(response);
     return openStream(context, {
       response,

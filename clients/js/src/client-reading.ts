@@ -52,7 +52,7 @@ import type { Subscribed } from "./subscribing/stream-target.ts";
 import type { SubscribeOptions } from "./subscribing/subscribing.ts";
 import { type PendingSubscription, subscription } from "./subscribing/subscription.ts";
 import type { PresencesOptions } from "./subscriptions.ts";
-import type { WatchOptions } from "./watching/watch.ts";
+import type { PendingWatch, WatchOptions } from "./watching/watch.ts";
 import type { Watched, WatchedValues } from "./watching/watched-values.ts";
 
 export class ClientReading<Declared extends TopicDeclaration> extends ClientManagement {
@@ -104,34 +104,27 @@ export class ClientReading<Declared extends TopicDeclaration> extends ClientMana
   }
 
   /**
-   * Watches the retained values that match the schema. An invalid one is left out, and passed to `onInvalid`.
+   * Watches the retained values that match the schema. An invalid one is left out, listed in the map's `invalid`, and
+   * passed to `onInvalid`.
    */
   watch<Of extends Schema>(
     filters: Subscribed,
     options: WatchOptions & WithSchema<Of> & InvalidOptions,
-  ): PendingSubscription<WatchedValues<OutputOf<Of>>>;
+  ): PendingWatch<WatchedValues<OutputOf<Of>>>;
   /** Watches like the plain form. The value of a declared topic is its schema's output. */
   watch<const Filters extends Subscribed>(
     filters: Filters,
     options?: WatchOptions & InvalidOptions,
-  ): PendingSubscription<Watched<Declared, NamesIn<Filters>>>;
+  ): PendingWatch<Watched<Declared, NamesIn<Filters>>>;
   /**
    * Yields a map from each matching topic to its retained value, which is parsed JSON or else text: first when it is
    * complete, and then after each change. A slow loop gets the newest map. Once the connection is back and writes have
    * stopped, the map equals what a new reader would get. Throws `JangadaError` on a non-retryable error.
    */
-  watch(filters: Subscribed, options?: WatchOptions): PendingSubscription<WatchedValues>;
-  watch(
-    filters: Subscribed,
-    options: WatchOptions = {},
-    extra?: unknown,
-  ): PendingSubscription<WatchedValues> {
+  watch(filters: Subscribed, options?: WatchOptions): PendingWatch<WatchedValues>;
+  watch(filters: Subscribed, options: WatchOptions = {}, extra?: unknown): PendingWatch<WatchedValues> {
     warnOfMisuse("watch", [options, extra]);
-    return subscription(
-      (own) => this.#parts.subscriptions.values(filters, { ...options, ...own }),
-      options,
-      this.#parts.lifetime,
-    );
+    return this.#parts.subscriptions.watch(filters, options, this.#parts.lifetime);
   }
 
   /**

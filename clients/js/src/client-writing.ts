@@ -19,13 +19,15 @@ import {
   type Written,
 } from "./messages/schema.ts";
 import {
-  type DeclaredMessages,
+  type AnyMessage,
   type IfDeclared,
   type MergePatch,
   type PayloadOf,
+  type Publishing,
   withDeclared,
 } from "./publishing/declared-writes.ts";
 import type { Delayed, DelayOptions, NoDelay } from "./publishing/delays.ts";
+import { PATCH_OPTIONS, type PatchOptions, patch } from "./publishing/patching.ts";
 import type { AnyBatch } from "./publishing/publisher.ts";
 import {
   type BatchOptions,
@@ -53,9 +55,6 @@ import {
 } from "./publishing/transactions.ts";
 import {
   type Change,
-  PATCH_OPTIONS,
-  type PatchOptions,
-  sendPatch,
   UPDATE_OPTIONS,
   type Updated,
   type UpdateOptions,
@@ -189,8 +188,8 @@ export class ClientWriting<Declared extends TopicDeclaration> extends ClientRead
 
   /**
    * Applies `changes` to a topic's retained message as a JSON Merge Patch (RFC 7396), and resolves with the
-   * resulting message. Throws `JangadaError`. If the result was stored but fails the topic's declared schema, the
-   * error is `invalid_payload` with `mayBeDone`.
+   * resulting message. Throws `JangadaError`, such as `invalid_payload` if the result would fail the topic's
+   * declared schema.
    */
   patch<Topic extends string>(
     topic: Topic,
@@ -198,10 +197,12 @@ export class ClientWriting<Declared extends TopicDeclaration> extends ClientRead
     options?: PatchOptions,
   ): Promise<Received<Declared, Topic, TopicMessage>>;
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
+    const schema = this.#parts.declared?.match(topic)?.schema;
     const record = await this.#parts.calls.change("patch", options, PATCH_OPTIONS, (own) =>
       this.#parts.writer.run([topic], own, {
         prepare: () => ({ body: jsonOf(changes) }),
-        send: (ask, { body }, timeoutMs) => sendPatch(ask, topic, body, { ...own, timeoutMs }),
+        send: (ask, { body }, timeoutMs) =>
+          patch(ask, this.#parts.backoff, topic, body, { ...own, schema, timeoutMs }),
       }),
     );
     const checking = { topics: this.#parts.declared, signal: options.signal };
@@ -212,17 +213,17 @@ export class ClientWriting<Declared extends TopicDeclaration> extends ClientRead
 
   /**
    * Updates a topic's retained JSON value, validating both the old and the new value against the schema.
-   * `change` receives the schema's output type and returns its input type.
+   * `change` receives the value as it is stored, so it has the schema's input type.
    */
   update<Of extends Schema, const Stored extends Returned<InputOf<Of>>>(
     topic: string,
-    change: Change<OutputOf<Of>, Stored>,
+    change: Change<InputOf<Of>, Stored>,
     options: UpdateOptions & WithSchema<Of>,
   ): Promise<Updated<OutputOf<Of>>>;
   /** Updates the retained JSON value of a declared topic, validating both the old and the new value. */
   update<Topic extends string, const Stored extends Returned<PayloadOf<Declared, Topic>>>(
     topic: IfDeclared<Declared, Topic, Topic, never>,
-    change: Change<ValueFor<Declared, FiltersOf<Declared, Topic>>, Stored>,
+    change: Change<PayloadOf<Declared, Topic>, Stored>,
     options?: UpdateOptions & NoSchema,
   ): Promise<Updated<ValueFor<Declared, FiltersOf<Declared, Topic>>>>;
   /**
@@ -235,16 +236,16 @@ export class ClientWriting<Declared extends TopicDeclaration> extends ClientRead
     change: Change<Value>,
     options?: UpdateOptions & NoSchema,
   ): Promise<Updated<Value>>;
-  update<Value>(
+  update(
     topic: string,
-    change: Change<Value>,
+    change: Change<never, unknown>,
     options: UpdateOptions & AnySchema = {},
-  ): Promise<Updated<Value>> {
+  ): Promise<Updated<unknown>> {
     return this.#parts.calls.change("update", options, UPDATE_OPTIONS, (own) =>
       this.#parts.writer.run([topic], own, {
         ...AFTER_EARLIER,
         send: (ask, _, timeoutMs) =>
-          update(ask, this.#parts.backoff, topic, change, {
+          update(ask, this.#parts.backoff, topic, change as Change<unknown>, {
             ...withDeclared(this.#parts.declared, topic, own),
             timeoutMs,
           }),
@@ -256,11 +257,8 @@ export class ClientWriting<Declared extends TopicDeclaration> extends ClientRead
    * Checks conditions, publishes messages and acknowledges jobs atomically: either all parts take effect
    * exactly once, or none does. Throws `JangadaError`, whose `part` identifies the part that failed.
    */
-  transaction<
-    const Schemas extends readonly unknown[],
-    const Names extends readonly string[] = readonly string[],
-  >(
-    parts: Transaction<Schemas> & DeclaredMessages<Declared, Names>,
+  transaction<const Messages extends readonly AnyMessage[] = []>(
+    parts: Omit<Transaction, "publish"> & Publishing<Declared, Messages>,
     options?: CallOptions,
   ): Promise<Committed>;
   transaction(parts: Transaction, options: CallOptions = {}): Promise<Committed> {

@@ -125,6 +125,7 @@ export type {
 export { topic } from "./messages/topic.ts";
 export type { PayloadOf } from "./publishing/declared-writes.ts";
 export type { Delayed, DelayOptions } from "./publishing/delays.ts";
+export type { PatchOptions } from "./publishing/patching.ts";
 export type {
   BatchOptions,
   CallOptions,
@@ -141,7 +142,7 @@ export type {
   Transaction,
   TransactionMessage,
 } from "./publishing/transactions.ts";
-export type { Change, PatchOptions, Updated, UpdateOptions } from "./publishing/values.ts";
+export type { Change, Updated, UpdateOptions } from "./publishing/values.ts";
 export type { Cancellable } from "./requests/managing.ts";
 export type { ConnectionState } from "./streams/follow.ts";
 export type { Gap } from "./streams/stream-item.ts";
@@ -155,5 +156,6 @@ export type { PendingSubscription, Subscription } from "./subscribing/subscripti
 export type { PresencesOptions } from "./subscriptions.ts";
 export { onLoginChange } from "./tabs/login-changes.ts";
 export { Watcher } from "./watcher.ts";
-export type { WatchOptions } from "./watching/watch.ts";
+export type { ReachOptions } from "./watching/reaching.ts";
+export type { PendingWatch, Watch, WatchOptions } from "./watching/watch.ts";
 export type { Watched, WatchedValues } from "./watching/watched-values.ts";

@@ -3,45 +3,22 @@
  * The entry point of `jangada/react`. The hooks connect in effects, so they render as "loading" on a server, and they
  * disconnect when their component unmounts.
  */
-import {
-  createContext,
-  createElement,
-  type ReactNode,
-  useContext,
-  useEffect,
-  useReducer,
-  useRef,
-  useState,
-} from "react";
-import type { TicketSource } from "./authentication/tickets.ts";
-import { isRefusal, type JangadaError } from "./base/errors.ts";
+import { createContext, createElement, type ReactNode, useContext } from "react";
 import { Jangada } from "./client.ts";
+import type { LiveStatus } from "./hooks/hook-run.ts";
+import { type Live, type Reaching, useLoop } from "./hooks/use-loop.ts";
 import type { AnyTopics, NamesIn, Received } from "./messages/declared-types.ts";
 import type { TopicMessage } from "./messages/message.ts";
 import type { InvalidOptions, OutputOf, Read, Schema, TopicDeclaration } from "./messages/schema.ts";
 import type { Presence } from "./subscribing/presences.ts";
 import type { Subscribed } from "./subscribing/stream-target.ts";
 import type { SubscribeOptions } from "./subscribing/subscribing.ts";
-import type { LoopOptions } from "./subscribing/subscription.ts";
-import type { PresencesOptions } from "./subscriptions.ts";
-import { onLoginChange } from "./tabs/login-changes.ts";
+import { defaultOnGap, type PresencesOptions } from "./subscriptions.ts";
 import { Watcher } from "./watcher.ts";
 import type { WatchOptions } from "./watching/watch.ts";
 import { type Watched, WatchedValues } from "./watching/watched-values.ts";
 
-/**
- * The state of a hook. It is `idle` if its filters are `null`, and `loading` until something has arrived. The data is
- * current while it is `live`, and from before the connection was lost while it is `reconnecting`. It has `ended` after
- * a final message, a deleted topic or a closed client, and is `error` after a failure.
- */
-export type LiveStatus = "idle" | "loading" | "live" | "reconnecting" | "ended" | "error";
-
-export interface Live {
-  readonly status: LiveStatus;
-  readonly error: JangadaError | undefined;
-  /** Starts the hook again, for example after an error that a new grant or token has removed. */
-  readonly retry: () => void;
-}
+export type { Live, LiveStatus };
 
 export interface HookOptions<Client = Jangada> {
   /**
@@ -51,7 +28,7 @@ export interface HookOptions<Client = Jangada> {
   readonly client?: Client | undefined;
   /**
    * The hook starts again when this changes, as it does for its filters and for options that are data. A new function
-   * or schema does not restart it, but is used from then on.
+   * or schema does not restart it, but is used from then on. Nor does a new `info` restart a watch or a presence list.
    */
   readonly key?: string | number | undefined;
 }
@@ -81,8 +58,11 @@ export function JangadaProvider(props: {
   return createElement(Context.Provider, { value: props.client }, props.children);
 }
 
-/** Returns the client that the hooks use, for example to publish. */
-export function useJangada(): Jangada {
+/**
+ * Returns the client that the hooks use, for example to publish. Write `useJangada<typeof topics>()` if the provider's
+ * client has declared topics.
+ */
+export function useJangada<Declared extends TopicDeclaration = AnyTopics>(): Jangada<Declared> {
   const provided = useContext(Context);
   if (provided !== undefined) return provided;
   pageClient ??= new Jangada();
@@ -97,13 +77,14 @@ export function useRetained<
 >(
   filters: Filters | null,
   options: Own<WatchOptions> & SchemaOptions<Of> & HookOptions<Jangada<Declared> | Watcher<Declared>> = {},
-): Live & { readonly values: ValuesOf<Of, Declared, Filters> } {
+): Live & Reaching & { readonly values: ValuesOf<Of, Declared, Filters> } {
   const provided = useContext(Context);
   pageWatcher ??= new Watcher();
   const client: Pick<Watcher, "watch"> = options.client ?? provided ?? pageWatcher;
   const { data, ...live } = useLoop<WatchedValues, WatchedValues>(client, filters, options, {
     open: (subscribed, own) => client.watch(subscribed, own),
     initial: NO_VALUES,
+    isWatch: true,
     add: (_, values) => values,
   });
   return { ...live, values: data as ValuesOf<Of, Declared, Filters> };
@@ -131,10 +112,15 @@ export function useMessages<
   type Message = MessageOf<Of, Declared, Filters>;
   const provided = useJangada();
   const { client = provided, keep = Math.max(MESSAGES_KEPT, options.last ?? 0) } = options;
-  const { data, ...live } = useLoop<Message, readonly Message[]>(client, filters, options, {
-    open: (subscribed, own) => (client as Jangada).subscribe(subscribed, own) as AsyncIterable<Message>,
+  const {
+    data,
+    reached: _,
+    ...live
+  } = useLoop<Message, readonly Message[]>(client, filters, options, {
+    open: (subscribed, own) => (client as Jangada).subscribe(subscribed, { ...own, onMessage: undefined } as SubscribeOptions) as AsyncIterable<Message>,
     initial: NONE,
-    isLiveWhenOpen: true,
+    isWatch: false,
+    defaults: { onGap: defaultOnGap(options) },
     add(messages, message, { onMessage }: MessagesOptions<Message>) {
       onMessage?.(message);
       return [...messages, message].slice(Math.max(0, messages.length + 1 - keep));
@@ -150,109 +136,15 @@ export function usePresence(
 ): Live & { readonly presences: readonly Presence[] } {
   const provided = useJangada();
   const { client = provided } = options;
-  const { data, ...live } = useLoop<readonly Presence[], readonly Presence[]>(client, filters, options, {
+  const {
+    data,
+    reached: _,
+    ...live
+  } = useLoop<readonly Presence[], readonly Presence[]>(client, filters, options, {
     open: (subscribed, own) => client.presences(subscribed, own),
     initial: NONE,
+    isWatch: true,
     add: (_, presences) => presences,
   });
   return { ...live, presences: data };
-}
-
-interface Loop<Item, Data> {
-  open(filters: Subscribed, options: LoopOptions): AsyncIterable<Item>;
-  readonly initial: Data;
-  /** Whether an open connection is enough to be live. Otherwise the first item is needed too. */
-  readonly isLiveWhenOpen?: true;
-  add(data: Data, item: Item, options: object): Data;
-}
-
-type State<Data> = Omit<Live, "retry"> & { readonly data: Data };
-
-interface Arguments {
-  readonly filters: Subscribed | null;
-  readonly options: object;
-}
-
-function useLoop<Item, Data>(
-  client: object,
-  filters: Subscribed | null,
-  options: object,
-  loop: Loop<Item, Data>,
-): Live & { readonly data: Data } {
-  const [restarts, retry] = useReducer((count: number) => count + 1, 0);
-  // The next user must not see the previous one's data, and may be allowed what that one was not.
-  useEffect(() => onLoginChange(retry), []);
-  const key = JSON.stringify([restarts, filters, { ...options, client: undefined, schema: undefined }]);
-  const newest = useRef<Arguments>({ filters, options });
-  const [shown, show] = useState<{ client: object; key: string; state: State<Data> }>();
-  useEffect(() => {
-    newest.current = { filters, options };
-  });
-  // `key` stands for the filters and options, which are new objects at each render.
-  useEffect(() => {
-    if (filters === null) return;
-    const over = new AbortController();
-    const onState = (state: State<Data>): void => {
-      if (!over.signal.aborted) show({ client, key, state });
-    };
-    void run(loop, filters, newest, over.signal, onState);
-    return () => {
-      over.abort();
-      show(undefined);
-    };
-  }, [client, key]);
-  // The data of earlier filters must not be shown, not even for the render before the effect.
-  if (shown?.client === client && shown.key === key) return { ...shown.state, retry };
-  return { data: loop.initial, status: filters === null ? "idle" : "loading", error: undefined, retry };
-}
-
-async function run<Item, Data>(
-  loop: Loop<Item, Data>,
-  filters: Subscribed,
-  newest: { readonly current: Arguments },
-  signal: AbortSignal,
-  onState: (state: State<Data>) => void,
-): Promise<void> {
-  let data = loop.initial;
-  let isLoaded = false;
-  let isLost = false;
-  const report = (): void =>
-    onState({ data, status: isLoaded ? (isLost ? "reconnecting" : "live") : "loading", error: undefined });
-  const options = withNewestFunctions(() => newest.current.options) as LoopOptions;
-  const onConnection: LoopOptions["onConnection"] = (connection) => {
-    isLost = connection.state === "lost";
-    isLoaded ||= !isLost && loop.isLiveWhenOpen === true;
-    report();
-    (newest.current.options as LoopOptions).onConnection?.(connection);
-  };
-  const hasTicket = typeof filters === "object" && "ticket" in filters;
-  const subscribed = hasTicket
-    ? withNewestFunctions(() => newest.current.filters as { ticket: TicketSource })
-    : filters;
-  try {
-    for await (const item of loop.open(subscribed, { ...options, onConnection, signal })) {
-      data = loop.add(data, item, newest.current.options);
-      isLoaded = true;
-      report();
-    }
-    onState({ data, status: "ended", error: undefined });
-  } catch (error) {
-    const failure = error as JangadaError;
-    onState({ data: isRefusal(failure) ? loop.initial : data, status: "error", error: failure });
-  }
-}
-
-/** Copies options, so that their functions and their schema call those of the latest render. */
-function withNewestFunctions<Options extends object>(newest: () => Options): Options {
-  const current = (name: string): unknown => Reflect.get(newest(), name);
-  const entries = Object.entries(newest()).map(([name, first]) => {
-    if (name === "schema" && first?.["~standard"]) {
-      const validate = (value: unknown): unknown =>
-        ((current(name) ?? first) as Schema)["~standard"].validate(value);
-      return [name, { "~standard": { ...first["~standard"], validate } }];
-    }
-    if (typeof first !== "function") return [name, first];
-    return [name, (...given: unknown[]): unknown => ((current(name) ?? first) as typeof first)(...given)];
-  });
-  return Object.fromEntries(entries);
 }

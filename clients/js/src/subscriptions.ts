@@ -1,5 +1,6 @@
 /** Opens the subscriptions, watches and presence lists of one client or view, and reconnects them after a new token. */
 
+import type { Lifetime } from "./base/lifetime.ts";
 import { warn } from "./base/warnings.ts";
 import { TopicMessage } from "./messages/message.ts";
 import type { WithTopics } from "./messages/schema.ts";
@@ -8,10 +9,16 @@ import { type Presence, presenceIn } from "./subscribing/presences.ts";
 import { Reauthentication } from "./subscribing/reauthentication.ts";
 import type { StreamClient, Subscribed } from "./subscribing/stream-target.ts";
 import { type SubscribeOptions, Subscriber } from "./subscribing/subscribing.ts";
-import { type WatchClient, type WatchOptions, watchMaps, watchValues } from "./watching/watch.ts";
+import {
+  type PendingWatch,
+  type WatchClient,
+  WatchLoop,
+  type WatchOptions,
+  watchValues,
+} from "./watching/watch.ts";
 import type { WatchedValues } from "./watching/watched-values.ts";
 
-export type PresencesOptions = Omit<WatchOptions, "latest">;
+export type PresencesOptions = Omit<WatchOptions, "latest" | "where">;
 
 export class Subscriptions {
   readonly #client: WatchClient;
@@ -22,7 +29,7 @@ export class Subscriptions {
   }
 
   async *messages(filters: Subscribed, options: SubscribeOptions): AsyncGenerator<TopicMessage, void, void> {
-    const { retained, latest, onGap = retained || latest ? warnOfGap : throwAtGap } = options;
+    const { onGap = defaultOnGap(options) } = options;
     const token = options.token ?? this.#client.credentials.token;
     const source = typeof filters === "object" && "ticket" in filters ? filters.ticket : token;
     const items = this.#reauthentication.resuming(options, typeof source === "function", (own, onStart) =>
@@ -34,21 +41,17 @@ export class Subscriptions {
     }
   }
 
-  values(filters: Subscribed, options: WatchOptions): AsyncGenerator<WatchedValues, void, void> {
-    return watchValues(this.#client, filters, options);
+  watch(filters: Subscribed, options: WatchOptions, lifetime: Lifetime): PendingWatch<WatchedValues> {
+    return watchValues(this.#client, filters, options, lifetime);
   }
 
   /** Yields the full list of online clients, longest online first. */
   async *presences(
     filters: Subscribed,
-    options: PresencesOptions,
+    options: PresencesOptions & { readonly signal: AbortSignal },
   ): AsyncGenerator<readonly Presence[], void, void> {
-    for await (const present of watchMaps(
-      this.#client,
-      filters,
-      { ...options, presenceUser: true },
-      presenceIn,
-    ))
+    const loop = new WatchLoop(this.#client, filters, { ...options, presenceUser: true }, presenceIn);
+    for await (const present of loop.maps(options))
       yield [...present.values()].sort((a, b) => a.since.getTime() - b.since.getTime());
   }
 
@@ -56,6 +59,13 @@ export class Subscriptions {
   restart(): void {
     this.#reauthentication.restartAll();
   }
+}
+
+export function defaultOnGap({
+  retained,
+  latest,
+}: Pick<SubscribeOptions, "retained" | "latest">): (gap: Gap) => void {
+  return retained || latest ? warnOfGap : throwAtGap;
 }
 
 function throwAtGap(gap: Gap): never {

@@ -14,8 +14,7 @@ import {
 } from "./messages/schema.ts";
 import { Nodes } from "./requests/nodes.ts";
 import type { Subscribed } from "./subscribing/stream-target.ts";
-import { type PendingSubscription, subscription } from "./subscribing/subscription.ts";
-import { type WatchClient, type WatchOptions, watchValues } from "./watching/watch.ts";
+import { type PendingWatch, type WatchClient, type WatchOptions, watchValues } from "./watching/watch.ts";
 import type { Watched, WatchedValues } from "./watching/watched-values.ts";
 
 /** A smaller client for a page that only shows current values. */
@@ -36,17 +35,13 @@ export class Watcher<Declared extends TopicDeclaration = AnyTopics> {
   watch<Of extends Schema>(
     filters: Subscribed,
     options: WatchOptions & WithSchema<Of> & InvalidOptions,
-  ): PendingSubscription<WatchedValues<OutputOf<Of>>>;
+  ): PendingWatch<WatchedValues<OutputOf<Of>>>;
   /** Works like `Jangada.watch`. */
   watch<const Filters extends Subscribed>(
     filters: Filters,
     options?: WatchOptions & InvalidOptions,
-  ): PendingSubscription<Watched<Declared, NamesIn<Filters>>>;
-  watch(filters: Subscribed, options: WatchOptions = {}): PendingSubscription<WatchedValues> {
-    return subscription(
-      (own) => watchValues(this.#client, filters, { ...options, ...own }),
-      options,
-      new Lifetime(),
-    );
+  ): PendingWatch<Watched<Declared, NamesIn<Filters>>>;
+  watch(filters: Subscribed, options: WatchOptions = {}): PendingWatch<WatchedValues> {
+    return watchValues(this.#client, filters, options, new Lifetime());
   }
 }

@@ -53,15 +53,15 @@ export class FieldScanner {
    * Returns a function that looks up the requested fields in a JSON payload. The whole payload is scanned on
    * the first lookup.
    *
-   * - An oversized payload has no fields.
+   * - A payload of more than `bytesMax` has no fields.
    * - A malformed object or array has none either, so `t` in `{"t":3,7}` is not read as 3.
    * - If a key occurs twice, the last value wins, as in `JSON.parse`. So does the last array element that a
    *   selector matches. `onRepeat` is called with the paths that this affects.
    */
-  scan(payload: Uint8Array, onRepeat?: OnRepeat): FieldLookup {
+  scan(payload: Uint8Array, onRepeat?: OnRepeat, bytesMax = ANALYSED_CHARACTERS_MAX): FieldLookup {
     let found: Found | undefined;
     return (path) => {
-      found ??= Scan.whole(payload, this.#root, onRepeat);
+      found ??= Scan.whole(payload, this.#root, bytesMax, onRepeat);
       return found.get(this.#distinct.get(path) ?? path);
     };
   }
@@ -130,11 +130,11 @@ class Scan {
     return scan.#found;
   }
 
-  static whole(bytes: Uint8Array, root: PathNode, onRepeat?: OnRepeat): Found {
+  static whole(bytes: Uint8Array, root: PathNode, bytesMax: number, onRepeat?: OnRepeat): Found {
     const scan = new Scan(bytes, root, true);
     scan.#onRepeat = onRepeat;
     const found = scan.#found;
-    if (bytes.length > ANALYSED_CHARACTERS_MAX) return found;
+    if (bytes.length > bytesMax) return found;
     const start = startOf(bytes);
     if (root.continuing.length > 0 && afterSpace(bytes, scan.#descend(start, root)) < bytes.length)
       found.clear();

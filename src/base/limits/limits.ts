@@ -233,6 +233,8 @@ export const limits = Object.freeze({
   schemaBytesMax: 64 * KIB,
   /** The maximum number of JSON values in a payload that has a schema, which bounds the memory for parsing it. */
   schemaValuesMax: 250_000,
+  /** The maximum number of steps for validating the payloads of one command, which bounds the time that it takes. */
+  schemaStepsMax: 200_000_000,
 
   /**
    * How long a node that is shutting down waits for Raft to commit the disconnection of its MQTT clients. It

@@ -4,13 +4,13 @@
  */
 
 import { delayedIn, isScheduled } from "../../../clients/js/src/publishing/delays.ts";
+import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/publishing/patching.ts";
 import {
   commit,
   onlyResult,
   type TransactionMessage,
   transactionRequest,
 } from "../../../clients/js/src/publishing/transactions.ts";
-import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/publishing/values.ts";
 import type { Query } from "../../../clients/js/src/requests/address.ts";
 import { ConfigError } from "../../base/errors.ts";
 import { systemRandom } from "../../base/runtime/random.ts";

@@ -16,6 +16,7 @@ const KNOWN: Readonly<Record<keyof StreamOptions, true>> = {
   latest: true,
   retained: true,
   watch: true,
+  where: true,
   publisher: true,
   presence: true,
   info: true,

@@ -47,6 +47,8 @@ export interface StreamOptions<Of extends Schema | undefined = Schema | undefine
    * published messages. It can be combined with `latest`, `schema`, `publisher` and `presence`.
    */
   readonly watch?: boolean | undefined;
+  /** With `watch`, a condition that values must meet, such as `"assignee = ana"`, or several. */
+  readonly where?: string | readonly string[] | undefined;
   /** Whether to send the matching retained messages first. */
   readonly retained?: boolean | undefined;
   /**

@@ -38,9 +38,18 @@ export function correctKeywords(ajv: Ajv, used: (keyword: "if" | "unevaluatedPro
   });
   for (const keyword of ["if", "unevaluatedProperties"] as const)
     beforeKeywords(ajv, [keyword], () => used(keyword));
-  beforeKeywords(ajv, ["format"], ({ schema, parentSchema, it }) => {
-    if (!it.schemaEnv.root.meta && parentSchema["pattern"] === undefined)
-      ajv.logger.warn(`the format ${JSON.stringify(schema)} is not checked; add a pattern to enforce it`);
+  // Ajv would refuse a schema with a format that it does not know.
+  const format = ajv.getKeyword("format") as CodeKeywordDefinition;
+  ajv.removeKeyword("format").addKeyword({
+    ...format,
+    type: "string",
+    code(context, ruleType) {
+      const { schema, parentSchema, it } = context;
+      if (it.schemaEnv.root.meta) return;
+      if (Object.hasOwn(ajv.formats, schema)) format.code(context, ruleType);
+      else if (parentSchema["pattern"] === undefined)
+        ajv.logger.warn(`the format ${JSON.stringify(schema)} is not checked; add a pattern to enforce it`);
+    },
   });
   beforeKeywords(ajv, ["properties"], ({ schema }) => {
     if (Object.hasOwn(schema, "__proto__")) throw new Error('a property cannot be named "__proto__"');

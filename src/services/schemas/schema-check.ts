@@ -4,15 +4,20 @@ import type { WhenInvalid } from "../../replica/admission/ledger.ts";
 import type { SchemaCheck } from "../../replica/submitting/schema-revision.ts";
 import { type Command, isPatch, type TransactionCommand } from "../../state-machine/command.ts";
 import type { Machine } from "../../state-machine/machine.ts";
-import type { OutgoingMessage } from "../../state-machine/message.ts";
 import { tagAt } from "../../state-machine/records/records.ts";
 import { refusalMark } from "../../state-machine/schemas/commands.ts";
 import { type CheckedWrite, checkedWritesOf } from "../../state-machine/schemas/rules/violations.ts";
 import { JsonFault, mergePatch, readPatch } from "../../state-machine/transactions/merge-patch.ts";
-import { commandAllowance, faultOfMessage, readValidatorScript, Validators } from "./validators.ts";
+import {
+  type CheckedMessage,
+  commandAllowance,
+  faultOfMessage,
+  readValidatorScript,
+  Validators,
+} from "./validators.ts";
 
 interface Written extends Pick<CheckedWrite, "topic"> {
-  readonly messages: readonly Pick<OutgoingMessage, "payload" | "retain">[];
+  readonly messages: readonly CheckedMessage[];
 }
 
 interface Fault {
@@ -65,7 +70,7 @@ export class CommandSchemaCheck implements SchemaCheck {
     };
     try {
       const payload = Buffer.from(mergePatch(present?.payload, readPatch(patch.payload)));
-      return this.#marked(pinned, [{ topic, messages: [{ payload, retain: true }] }], "refuse");
+      return this.#marked(pinned, [{ topic, messages: [{ ...patch, payload }] }], "refuse");
     } catch (error) {
       // The state machine refuses a patch that cannot be merged.
       if (error instanceof JsonFault) return pinned;

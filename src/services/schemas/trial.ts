@@ -4,10 +4,9 @@ import { systemScheduler } from "../../../common/scheduler.ts";
 import { specificityOf } from "../../base/topic-names/specificity.ts";
 import { filterMatches } from "../../base/topic-names/topic-name.ts";
 import type { NodeBroker } from "../../replica/broker.ts";
-import type { OutgoingMessage } from "../../state-machine/message.ts";
 import { FilterSet } from "../../topics/filter-set.ts";
 import type { Validator } from "./validator.ts";
-import { faultOfMessage } from "./validators.ts";
+import { type CheckedMessage, faultOfMessage } from "./validators.ts";
 
 export const STORED_KINDS = ["message", "retained", "delayed", "will"] as const;
 
@@ -78,12 +77,7 @@ export class SchemaTrial {
     return new FilterSet([{ filter: this.#filter, qos: 0 }]);
   }
 
-  #check(
-    kind: InvalidMessage["kind"],
-    topic: string,
-    id: string,
-    message: Pick<OutgoingMessage, "payload" | "retain">,
-  ): void {
+  #check(kind: InvalidMessage["kind"], topic: string, id: string, message: CheckedMessage): void {
     const present = this.#broker.state.schemas.of(topic);
     const hasOwnSchema = present !== undefined && specificityOf(present.filter) < specificityOf(this.#filter);
     if (hasOwnSchema || !this.#mayRead(topic)) return;

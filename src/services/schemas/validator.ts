@@ -4,44 +4,57 @@
  */
 
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from "ajv";
-import { Ajv2019 } from "ajv/dist/2019.js";
-import { Ajv2020 } from "ajv/dist/2020.js";
+import { fullFormats } from "ajv-formats/dist/formats.js";
+import type { TopicSchema } from "../../state-machine/schemas/commands.ts";
+import { type Draft, draftOf } from "./drafts.ts";
 import { correctKeywords } from "./keywords.ts";
-import { countSteps, linearPattern, TooMuchWork, work } from "./work-limit.ts";
+import { assertNoMistakes } from "./mistakes.ts";
+import { countSteps, linearPatterns, TooMuchWork, work } from "./work-limit.ts";
+
+/** A schema's text, and the rules by which it is read. */
+export interface SchemaText extends Pick<TopicSchema, "text"> {
+  /** See `StoredSchema.isStrict`. */
+  readonly isStrict: boolean;
+}
 
 /** The steps that a validation may take. It subtracts those that it has used. */
 export interface Allowance {
   steps: number;
 }
 
-/** Returns what is wrong with a value, or `null` if it is valid. */
-export type Validator = (value: unknown, allowance: Allowance) => string | null;
+export interface Validator {
+  /** The length of the schema's text, which bounds the steps for one value unless references repeat them. */
+  readonly size: number;
+  /**
+   * Returns what is wrong with a value, or `null` if it is valid. `asText` is tried instead, if it is given and the
+   * schema wants another type than the value's.
+   */
+  faultOf(value: unknown, allowance: Allowance, asText?: string): string | null;
+}
 
 export interface Compiled {
   readonly validate: Validator;
-  /** Describes the parts of the schema that have no effect, such as a misspelt keyword. */
+  /** Describes the parts of the schema that have no effect, such as an unknown keyword. */
   readonly warnings: readonly string[];
 }
 
-const NEWEST_DIALECT = "json-schema.org/draft/2020-12/schema";
-const DIALECTS = new Map<string, new (options: Options) => Ajv>([
-  [NEWEST_DIALECT, Ajv2020],
-  ["json-schema.org/draft/2019-09/schema", Ajv2019],
-  ["json-schema.org/draft-07/schema", Ajv],
-]);
+const ENFORCED_FORMATS = [
+  ...["date-time", "date", "time", "duration", "email", "hostname"],
+  ...["ipv4", "ipv6", "uri", "uri-reference", "uuid"],
+] as const;
+/** The keywords that refuse a value for its type, or that only pass on such a refusal. */
+const OF_TYPES = ["type", "enum", "const", "anyOf", "oneOf"];
 
 const OPTIONS: Options = {
   strict: false,
   strictSchema: "log",
   strictNumbers: true,
   ownProperties: true,
-  validateFormats: false,
   validateSchema: false,
   // These keep the generated code in proportion to the schema.
   inlineRefs: false,
   loopEnum: 20,
   loopRequired: 20,
-  code: { regExp: linearPattern, optimize: false },
 };
 
 const TOO_MUCH_WORK =
@@ -55,14 +68,15 @@ const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 
 /** Compiles schemas that do not know of each other. Ajv keeps a part of each until this object is dropped. */
 export class Compiler {
-  readonly #byDialect = new Map<string, Ajv>();
+  readonly #strict = new Map<Draft, Ajv>();
+  readonly #lenient = new Map<Draft, Ajv>();
   #warnings = new Set<string>();
   readonly #used = new Set<string>();
 
   /** Compiles a schema. Throws an `Error` that says why it cannot be used. No reference is ever fetched. */
-  compile(text: string): Compiled {
+  compile({ text, isStrict }: SchemaText): Compiled {
     const { $schema, schema } = parseSchema(text);
-    const ajv = this.#ajvFor($schema);
+    const ajv = this.#ajvFor(draftOf($schema, isStrict), isStrict);
     this.#warnings = new Set();
     this.#used.clear();
     try {
@@ -70,7 +84,7 @@ export class Compiler {
       if (this.#used.has("if") && this.#used.has("unevaluatedProperties"))
         throw new Error("unevaluatedProperties is not supported together with if; use additionalProperties");
       return {
-        validate: (value, allowance) => faultOf(validate, value, allowance),
+        validate: { size: text.length, faultOf: (...given) => faultOf(validate, ...given) },
         warnings: [...this.#warnings],
       };
     } catch (error) {
@@ -88,30 +102,34 @@ export class Compiler {
     }
   }
 
-  /** Throws an `Error` unless the text is a schema by the rules of its dialect. */
-  assertSchema(text: string): void {
+  /** Throws an `Error` unless the text is a schema by the rules of its draft, and if it is strict, has no mistake. */
+  assertSchema({ text, isStrict }: SchemaText): void {
     const { $schema, schema } = parseSchema(text);
-    const ajv = this.#ajvFor($schema);
+    const draft = draftOf($schema, isStrict);
+    const ajv = this.#ajvFor(draft, isStrict);
     work.stepsLeft = Number.POSITIVE_INFINITY;
     if (ajv.validateSchema(schema) !== true)
       throw new Error(describe(ajv.errors?.slice(0, 1) ?? [], "the schema"));
+    const isKnown = (keyword: string): boolean => ajv.RULES.keywords[keyword] === true;
+    if (isStrict) assertNoMistakes(JSON.parse(text), { ...draft, isKnown });
   }
 
-  #ajvFor($schema: unknown): Ajv {
-    const dialect = $schema === undefined ? NEWEST_DIALECT : String($schema).replace(/^https?:\/\/|#$/g, "");
-    const known = this.#byDialect.get(dialect);
-    if (known !== undefined) return known;
-    const Dialect = DIALECTS.get(dialect);
-    if (Dialect === undefined)
-      throw new Error(
-        `its $schema must name draft 2020-12, 2019-09 or 7, and not ${JSON.stringify($schema)}`,
-      );
+  #ajvFor(draft: Draft, isStrict: boolean): Ajv {
+    const byDraft = isStrict ? this.#strict : this.#lenient;
+    return byDraft.getOrInsertComputed(draft, () => this.#newAjv(draft, isStrict));
+  }
+
+  #newAjv({ Validator }: Draft, isStrict: boolean): Ajv {
     const warn = (warning: unknown): void =>
       void this.#warnings.add(String(warning).replace("strict mode: ", ""));
-    const ajv = new Dialect({ ...OPTIONS, logger: { log: warn, warn, error: warn } });
+    const ajv = new Validator({
+      ...OPTIONS,
+      code: { regExp: linearPatterns(isStrict), optimize: false },
+      logger: { log: warn, warn, error: warn },
+    });
+    if (isStrict) for (const name of ENFORCED_FORMATS) ajv.addFormat(name, fullFormats[name]);
     correctKeywords(ajv, (keyword) => this.#used.add(keyword));
     countSteps(ajv);
-    this.#byDialect.set(dialect, ajv);
     return ajv;
   }
 }
@@ -126,10 +144,20 @@ function parseSchema(text: string): { readonly $schema?: unknown; readonly schem
   return { $schema, schema };
 }
 
-function faultOf(validate: ValidateFunction, value: unknown, allowance: Allowance): string | null {
+function faultOf(
+  validate: ValidateFunction,
+  value: unknown,
+  allowance: Allowance,
+  asText?: string,
+): string | null {
   work.stepsLeft = allowance.steps;
   try {
-    return validate(value) ? null : describe(validate.errors ?? [], "the payload");
+    if (validate(value)) return null;
+    const errors = validate.errors ?? [];
+    const mayBeText = asText !== undefined && errors.every(({ keyword }) => OF_TYPES.includes(keyword));
+    if (mayBeText && validate(asText)) return null;
+    const hasTextFault = mayBeText && validate.errors?.every(({ keyword }) => !OF_TYPES.includes(keyword));
+    return describe(hasTextFault ? (validate.errors ?? []) : errors, "the payload");
   } catch (error) {
     if (error instanceof TooMuchWork) return TOO_MUCH_WORK;
     if (error instanceof RangeError) return TOO_DEEP;

@@ -1,19 +1,23 @@
 /** Checks payloads against schemas. The validator is loaded, and each schema compiled, when it is first needed. */
 
+import { isUtf8 } from "node:buffer";
 import { compileFunction } from "node:vm";
 import { asError } from "../../../common/errors.ts";
 import { hasMoreValues } from "../../../common/json-text.ts";
 import { JangadaError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { bundledScript } from "../../base/runtime/package.ts";
+import type { OutgoingMessage } from "../../state-machine/message.ts";
 import type { TopicSchema } from "../../state-machine/schemas/commands.ts";
 import { faultOfSchemaFilter } from "../../state-machine/schemas/rules/feature.ts";
-import type { Allowance, Compiled, Compiler, Validator } from "./validator.ts";
+import type { Allowance, Compiled, Compiler, SchemaText, Validator } from "./validator.ts";
 
-/** The steps that a payload may take: a fixed number, more for each byte, and at most. See work-limit.ts. */
-const STEPS = { fixed: 4_096, perByte: 256, max: 8_000_000 } as const;
-/** The steps that all payloads of one command may take together. */
-const COMMAND_STEPS_MAX = 4 * STEPS.max;
+/**
+ * A payload may take steps (work-limit.ts) in proportion to its size and to that of its schema, with these added to
+ * each. Only references that check one value over and over need more.
+ */
+const ADDED = { payloadBytes: 16, schemaLength: 1_024 } as const;
+const JSON_TYPE = /^application\/(?:[^;]+\+)?json\s*(?:;|$)/i;
 const TOO_MANY_VALUES = `the payload has more than ${limits.schemaValuesMax} values, which is too many to check`;
 
 /** The script is read at startup but not run, because an upgrade may remove its file while the node runs. */
@@ -36,14 +40,15 @@ export function newCompiler(): Compiler {
 }
 
 /** Compiles a schema that a user wants to set. Throws `invalid_filter` or `invalid_schema`. */
-export function compileNew(compiler: Compiler, { filter, text }: TopicSchema): Compiled {
+export function compileNew(compiler: Compiler, schema: TopicSchema & SchemaText): Compiled {
+  const { filter, text } = schema;
   const fault = faultOfSchemaFilter(filter);
   if (fault !== null) throw new JangadaError(fault.code, fault.detail);
   try {
     if (Buffer.byteLength(text) > limits.schemaBytesMax)
       throw new Error(`it has more than ${limits.schemaBytesMax} bytes`);
-    compiler.assertSchema(text);
-    return compiler.compile(text);
+    compiler.assertSchema(schema);
+    return compiler.compile(schema);
   } catch (error) {
     throw new JangadaError(
       "invalid_schema",
@@ -52,15 +57,18 @@ export function compileNew(compiler: Compiler, { filter, text }: TopicSchema): C
   }
 }
 
-export const commandAllowance = (): Allowance => ({ steps: COMMAND_STEPS_MAX });
+export const commandAllowance = (): Allowance => ({ steps: limits.schemaStepsMax });
+
+export type CheckedMessage = Pick<OutgoingMessage, "payload" | "retain" | "contentType">;
 
 /**
  * Returns what is wrong with a message's payload, or `null` if it is valid. A payload that is not JSON is checked as a
- * string. The steps are taken from `shared`.
+ * string. So is a bare number, `true`, `false` or `null` if the schema wants a string, unless its content type says
+ * that it is JSON. The steps are taken from `shared`.
  */
 export function faultOfMessage(
   validate: Validator,
-  { payload, retain }: { readonly payload: Uint8Array; readonly retain: boolean },
+  { payload, retain, contentType }: CheckedMessage,
   shared: Allowance = commandAllowance(),
 ): string | null {
   if (retain && payload.length === 0) return null;
@@ -69,12 +77,17 @@ export function faultOfMessage(
     : Buffer.from(payload.buffer, payload.byteOffset, payload.length);
   const text = bytes.toString();
   if (hasMoreValues(text, limits.schemaValuesMax)) return TOO_MANY_VALUES;
-  const value = parsedOrUndefined(text);
-  const steps = Math.min(shared.steps, STEPS.max, STEPS.fixed + STEPS.perByte * payload.length);
+  const isText = isUtf8(bytes);
+  const value = isText ? parsedOrUndefined(text) : undefined;
+  const isBare = value === null || typeof value === "number" || typeof value === "boolean";
+  const inProportion = (payload.length + ADDED.payloadBytes) * (validate.size + ADDED.schemaLength);
+  const steps = Math.min(shared.steps, inProportion);
   const own = { steps };
-  const fault = validate(value === undefined ? text : value, own);
+  const asText = isBare && !JSON_TYPE.test(contentType) ? text : undefined;
+  const fault = validate.faultOf(value === undefined ? text : value, own, asText);
   shared.steps -= steps - own.steps;
-  return fault !== null && value === undefined ? `${fault}, and it is not valid JSON` : fault;
+  if (fault === null || value !== undefined) return fault;
+  return `${fault}, and it is not valid ${isText ? "JSON" : "UTF-8, so it is not JSON"}`;
 }
 
 function parsedOrUndefined(text: string): unknown {
@@ -87,27 +100,30 @@ function parsedOrUndefined(text: string): unknown {
 
 /** The validators of a cluster's current schemas. */
 export class Validators {
-  readonly #byText = new Map<string, Validator>();
+  readonly #strict = new Map<string, Validator>();
+  readonly #lenient = new Map<string, Validator>();
   #compiler: Compiler | undefined;
   #revision = 0;
 
   /** Returns the validator of a schema. A new `revision` of the schemas frees all that were compiled before. */
-  of({ text }: TopicSchema, revision: number): Validator {
+  of(schema: SchemaText, revision: number): Validator {
     if (revision !== this.#revision) {
-      this.#byText.clear();
+      this.#strict.clear();
+      this.#lenient.clear();
       this.#compiler = undefined;
       this.#revision = revision;
     }
-    return this.#byText.getOrInsertComputed(text, () => this.#compile(text));
+    const byText = schema.isStrict ? this.#strict : this.#lenient;
+    return byText.getOrInsertComputed(schema.text, () => this.#compile(schema));
   }
 
   /** Another release may have accepted a schema that this one cannot compile. No payload passes unchecked then. */
-  #compile(text: string): Validator {
+  #compile(schema: SchemaText): Validator {
     this.#compiler ??= newCompiler();
     try {
-      return this.#compiler.compile(text).validate;
+      return this.#compiler.compile(schema).validate;
     } catch (error) {
-      return () => `this node cannot use the topic's schema: ${asError(error).message}`;
+      return { size: 0, faultOf: () => `this node cannot use the topic's schema: ${asError(error).message}` };
     }
   }
 }

@@ -5,8 +5,10 @@
 
 import { _, type Ajv, type Code, type CodeKeywordDefinition, type KeywordCxt } from "ajv";
 import names from "ajv/dist/compile/names.js";
+import type { RegExpEngine, RegExpLike } from "ajv/dist/types/index.js";
 import { RE2JS } from "re2js";
 import { stringify } from "safe-stable-stringify";
+import { withJavaScriptMeaning } from "./javascript-patterns.ts";
 import { beforeKeywords, FIRST_ARRAY_KEYWORD } from "./keywords.ts";
 
 /** Ends a validation that has used all its steps. */
@@ -25,18 +27,20 @@ const CALL_STEPS = 32;
 /** The instructions of a regular expression that one step pays for, for each character of the text. */
 const INSTRUCTIONS_PER_STEP = 4;
 const PATTERN_INSTRUCTIONS_MAX = 1_000;
+/** The values of an `enum` that are compared one by one. */
+const SHORT_LIST_MAX = 16;
 /** Each pattern caches up to 8 MB of states. Emptying all caches after this many steps bounds their total. */
 const CACHED_STEPS_MAX = 4_000_000;
 
 /** The keywords that visit each property, item or character of the value. */
 const VISITING = [
-  ...["items", "additionalItems", "contains", "unevaluatedItems", "minLength", "maxLength"],
+  ...["items", "additionalItems", "contains", "unevaluatedItems", "minLength", "maxLength", "format"],
   ...["additionalProperties", "patternProperties", "propertyNames", "unevaluatedProperties"],
   ...["minProperties", "maxProperties"],
 ];
 /** The keywords that go through a list in the schema. */
 const LISTING = [
-  ...["allOf", "prefixItems", "properties", "required", "enum"],
+  ...["allOf", "prefixItems", "properties", "required"],
   ...["dependencies", "dependentRequired", "dependentSchemas"],
 ];
 /** The keywords that go through alternatives, each of which creates an error if it fails. */
@@ -67,13 +71,15 @@ export function countSteps(ajv: Ajv): void {
   // A reference that fails copies the list of errors so far.
   charge(REFERRING, () => _`${CALL_STEPS} + ${names.default.errors}`);
   // Ajv's own comparison of objects is misled by a field such as "constructor", so compare their texts.
+  // A set of texts also makes a long list as cheap as a short one.
   for (const keyword of ["const", "enum"]) {
     const definition = ajv.getKeyword(keyword) as CodeKeywordDefinition;
     const { code } = definition;
     definition.code = (context, ruleType) => {
       const { gen, schema, data } = context;
       const values: unknown[] = keyword === "enum" ? schema : [schema];
-      if (values.some(isObject)) context.pass(_`${gen.scopeValue("func", { ref: among(values) })}(${data})`);
+      if (values.length > SHORT_LIST_MAX || values.some(isObject))
+        context.pass(_`${gen.scopeValue("func", { ref: among(values) })}(${data})`);
       else code(context, ruleType);
     };
   }
@@ -116,9 +122,9 @@ function areUnique(items: readonly unknown[]): boolean {
 const cached = { patterns: new Set<RE2JS>(), steps: 0 };
 
 /** Compiles a pattern for RE2, which needs linear time where JavaScript's own engine can need exponential time. */
-export const linearPattern = Object.assign(
-  (source: string) => {
-    const pattern = compilePattern(source);
+export function linearPatterns(isStrict: boolean): RegExpEngine {
+  const compile = (source: string): RegExpLike & { toString(): string } => {
+    const pattern = compilePattern(source, isStrict);
     const stepsPerCharacter = Math.ceil(pattern.programSize() / INSTRUCTIONS_PER_STEP);
     return {
       // Ajv tells patterns apart by this text.
@@ -133,9 +139,9 @@ export const linearPattern = Object.assign(
         return matches;
       },
     };
-  },
-  { code: "linearPattern" },
-);
+  };
+  return Object.assign(compile, { code: "linearPattern" });
+}
 
 function emptyCaches(): void {
   for (const pattern of cached.patterns) pattern.reset();
@@ -143,11 +149,11 @@ function emptyCaches(): void {
   cached.steps = 0;
 }
 
-function compilePattern(source: string): RE2JS {
+function compilePattern(source: string, isStrict: boolean): RE2JS {
   const named = `the pattern ${JSON.stringify(source.slice(0, 200))}`;
   let pattern: RE2JS;
   try {
-    pattern = RE2JS.compile(RE2JS.translateRegExp(source));
+    pattern = RE2JS.compile(RE2JS.translateRegExp(isStrict ? withJavaScriptMeaning(source) : source));
   } catch (error) {
     const cause = error instanceof Error ? error.message.slice(0, 200) : "";
     throw new Error(`${named} must be valid for RE2, which has no lookarounds or backreferences (${cause})`);

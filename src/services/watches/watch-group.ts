@@ -2,18 +2,9 @@
 import type { Cancel } from "../../base/runtime/clock.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import type { RetainedChange } from "../../state-machine/topics/retained.ts";
-import type { FilterSet } from "../../topics/filter-set.ts";
 import { CHANGE_BYTES, type Holder, type Task, type WatchHost } from "./watch-host.ts";
 import { type Change, WatchRound } from "./watch-round.ts";
-
-/** What a watcher sees, and how often. */
-export interface WatchScope {
-  readonly filters: FilterSet;
-  /** The time on the replicated clock before which messages are hidden, or 0. */
-  readonly sinceMs: number;
-  /** The shortest time between two rounds. */
-  readonly intervalMs: number;
-}
+import { isVisible, type WatchScope } from "./watch-scope.ts";
 
 /** A topic's latest change, and the size of the message that it had at the previous round. */
 export interface Pending {
@@ -22,7 +13,8 @@ export interface Pending {
 }
 
 export interface TopicChange extends Omit<RetainedChange, "before"> {
-  readonly before: Pick<StoredMessage, "timestampMs"> | undefined;
+  /** A message that has expired has no payload here. */
+  readonly before: StoredMessage | Pick<StoredMessage, "timestampMs"> | undefined;
 }
 
 export interface GroupMember extends Holder {
@@ -44,10 +36,10 @@ export class WatchGroup implements Holder, Task {
   }
 
   changed({ name, before, after, replacedBytes }: TopicChange): void {
-    const { filters, sinceMs } = this.scope;
-    const value = after !== undefined && after.timestampMs >= sinceMs ? after : undefined;
-    const wasVisible = before !== undefined && before.timestampMs >= sinceMs;
-    if ((value === undefined && !wasVisible) || filters.excludes(name) || this.members.size === 0) return;
+    const { scope } = this;
+    if (scope.filters.excludes(name) || this.members.size === 0) return;
+    const value = after !== undefined && isVisible(scope, after) ? after : undefined;
+    if (value === undefined && !(before !== undefined && isVisible(scope, before))) return;
     const known = this.#pending.get(name);
     if (known !== undefined) {
       known.change = value ?? name;

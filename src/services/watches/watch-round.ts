@@ -15,6 +15,8 @@ export interface RoundEnd {
   readonly position: number;
   /** The `checksumOf` the whole state. Only a resumed watch has one, because it omits what the client should have. */
   readonly checksum?: number;
+  /** Tells a client that waits for a write whether the state includes it, or never will. Only a first round has this. */
+  readonly reach?: { readonly reached: string } | { readonly lost: string } | undefined;
 }
 
 /** The part of a round that is written at once. */

@@ -6,9 +6,10 @@ import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import type { FilterSet } from "../../topics/filter-set.ts";
 import type { Subscription } from "../../topics/subscriber.ts";
-import type { GroupMember, Pending, WatchGroup, WatchScope } from "./watch-group.ts";
+import type { GroupMember, Pending, WatchGroup } from "./watch-group.ts";
 import { CHANGE_BYTES, type Task, type WatchHost } from "./watch-host.ts";
-import { type Change, checksumOf, type WatchPage, WatchRound } from "./watch-round.ts";
+import { type Change, checksumOf, type RoundEnd, type WatchPage, WatchRound } from "./watch-round.ts";
+import { visibleValues, type WatchScope } from "./watch-scope.ts";
 
 export interface WatchSink {
   /** After returning false, the sink must call `Watch.resume` when it is writable again. */
@@ -16,6 +17,11 @@ export interface WatchSink {
   show(page: WatchPage): void;
   /** The sink must close the connection. It is not called again. */
   failed(error: unknown): void;
+}
+
+export interface WatchStart extends Pick<RoundEnd, "reach"> {
+  /** The position of the last round that the client has, or `null`. */
+  readonly after: number | null;
 }
 
 export interface Groups extends WatchHost {
@@ -37,15 +43,12 @@ export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
   #missed: Map<string, Change> | null = null;
   #isClosed = false;
 
-  /**
-   * `after` is the position of the last round that the client has, or `null`. Nothing is sent before the first call
-   * of `resume`. Throws `memory_full`.
-   */
-  constructor(host: Groups, sink: WatchSink, scope: WatchScope, after: number | null) {
+  /** Nothing is sent before the first call of `resume`. Throws `memory_full`. */
+  constructor(host: Groups, sink: WatchSink, scope: WatchScope, start: WatchStart) {
     this.#host = host;
     this.#sink = sink;
     this.#scope = scope;
-    this.#start(after);
+    this.#start(start);
   }
 
   get cursor(): number {
@@ -105,7 +108,7 @@ export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
   run(): void {
     try {
       if (this.#isClosed || !this.#sink.isWritable()) return;
-      if (this.#group === null) this.#start(null);
+      if (this.#group === null) this.#start({ after: null });
       const page = this.#round?.pageAt(this.#nextChange);
       if (page !== undefined) this.#send(page);
       // Only a round of the group can include the missed changes, because the group may have newer ones.
@@ -123,14 +126,13 @@ export class Watch implements Omit<Subscription, "follow">, GroupMember, Task {
     this.#sink.show(page);
   }
 
-  #start(after: number | null): void {
+  #start({ after, reach }: WatchStart): void {
     const { broker } = this.#host;
-    const { filters, sinceMs } = this.#scope;
-    const values = broker.messages.retained(filters).filter(({ timestampMs }) => timestampMs >= sinceMs);
+    const values = visibleValues(broker, this.#scope);
     const changes = after === null ? values : values.filter(({ position }) => position > after);
     this.#releaseList = broker.memory.reserveList(changes.length);
     if (this.#releaseList === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
-    const end = { position: broker.head, ...(after !== null && { checksum: checksumOf(values) }) };
+    const end = { position: broker.head, reach, ...(after !== null && { checksum: checksumOf(values) }) };
     this.#round = new WatchRound(changes, end, after === null);
     this.#group = this.#host.join(this, this.#scope, values);
   }

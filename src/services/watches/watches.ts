@@ -6,9 +6,10 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
 import type { StoredMessage } from "../../state-machine/message.ts";
 import { FlushTimer } from "../../topics/flush-timer.ts";
 import { Expiries } from "./expiries.ts";
-import { type Groups, Watch, type WatchSink } from "./watch.ts";
-import { type TopicChange, WatchGroup, type WatchScope } from "./watch-group.ts";
+import { type Groups, Watch, type WatchSink, type WatchStart } from "./watch.ts";
+import { type TopicChange, WatchGroup } from "./watch-group.ts";
 import type { Holder, Task } from "./watch-host.ts";
+import { keyOf, type WatchScope } from "./watch-scope.ts";
 
 export class Watches implements Groups {
   readonly broker: Groups["broker"];
@@ -34,8 +35,8 @@ export class Watches implements Groups {
   }
 
   /** Creates a watch, as its constructor describes. */
-  open(sink: WatchSink, scope: WatchScope, after: number | null): Watch {
-    return new Watch(this, sink, scope, after);
+  open(sink: WatchSink, scope: WatchScope, start: WatchStart): Watch {
+    return new Watch(this, sink, scope, start);
   }
 
   wake(task: Task): void {
@@ -110,8 +111,4 @@ export class Watches implements Groups {
     }
     if (this.#runnable.size > 0) this.#timer.request();
   }
-}
-
-function keyOf({ filters, sinceMs, intervalMs }: WatchScope): string {
-  return `${sinceMs} ${intervalMs} ${filters.key}`;
 }

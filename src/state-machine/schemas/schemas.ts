@@ -4,10 +4,13 @@
  *
  *     z/0        revision
  *     z/NUMBER   filter text refused hasLast [atMs topic reason user clientId bridge]
+ *
+ * The record of a strict schema has version 13.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.ts";
 import { specificityOf } from "../../base/topic-names/specificity.ts";
 import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
+import { STRICT_SCHEMAS_SINCE } from "../cluster-version.ts";
 import { textCost } from "../footprint.ts";
 import type { RecordBatch } from "../records/record-batch.ts";
 import {
@@ -31,6 +34,11 @@ export interface Refusal {
 }
 
 export interface StoredSchema extends TopicSchema {
+  /**
+   * Whether its formats are enforced, and its patterns have JavaScript's meaning. A schema that was set before cluster
+   * version 13 is not strict, so that an upgrade refuses no payload that was valid.
+   */
+  readonly isStrict: boolean;
   /** The number of invalid publishes and will messages since this schema was set. */
   readonly refused: number;
   readonly lastRefusal: Refusal | null;
@@ -51,6 +59,12 @@ const COMPILED_BYTES_PER_CHARACTER = 24;
 /** Returns the estimated memory of a schema. It includes the validator, which each process compiles on first use. */
 export function schemaCost({ filter, text }: TopicSchema): number {
   return FIXED_BYTES + 2 * textCost(filter) + textCost(text) + COMPILED_BYTES_PER_CHARACTER * text.length;
+}
+
+type Definition = Pick<StoredSchema, "text" | "isStrict">;
+
+export function isSameSchema(one: Definition | undefined, other: Definition | undefined): boolean {
+  return one?.text === other?.text && one?.isStrict === other?.isStrict;
 }
 
 export class Schemas {
@@ -82,12 +96,15 @@ export class Schemas {
   }
 
   /** Sets a schema. One that is unchanged keeps its count, so that an app may apply its schemas at each start. */
-  set({ filter, text }: TopicSchema, takeNumber: () => number): void {
+  set({ filter, text, isStrict }: TopicSchema & Definition, takeNumber: () => number): void {
     const known = this.#byFilter.get(filter);
-    if (known?.text === text) return;
+    if (isSameSchema(known, { text, isStrict })) return;
     const number = known?.number ?? takeNumber();
     this.remove(filter);
-    this.#changed.set(number, this.#insert(number, { filter, text, refused: 0, lastRefusal: null }));
+    this.#changed.set(
+      number,
+      this.#insert(number, { filter, text, isStrict, refused: 0, lastRefusal: null }),
+    );
     this.revision += 1;
   }
 
@@ -129,12 +146,12 @@ export class Schemas {
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith("z/")) return false;
     const number = recordNumberOf("z", key);
-    const reader = openRecord(value);
+    const reader = openRecord(value, STRICT_SCHEMAS_SINCE);
     if (number === REVISION_NUMBER) {
       this.revision = reader.varint();
       this.#savedRevision = this.revision;
     } else {
-      const schema = readSchema(reader);
+      const schema = readSchema(reader, value[0] === STRICT_SCHEMAS_SINCE);
       if (this.#byFilter.has(schema.filter)) throw corruptStateError("two schemas have the same filter");
       this.#insert(number, schema);
     }
@@ -164,9 +181,10 @@ export class Schemas {
   }
 }
 
-function writeEntry(out: RecordBatch, { number, filter, text, refused, lastRefusal }: Entry): void {
+function writeEntry(out: RecordBatch, entry: Entry): void {
+  const { number, filter, text, isStrict, refused, lastRefusal } = entry;
   const { writer } = out;
-  writer.byte(RECORD_VERSION);
+  writer.byte(isStrict ? STRICT_SCHEMAS_SINCE : RECORD_VERSION);
   writer.text(filter);
   writer.text(text);
   writer.varint(refused);
@@ -179,8 +197,9 @@ function writeEntry(out: RecordBatch, { number, filter, text, refused, lastRefus
   out.put(recordKey("z", number));
 }
 
-function readSchema(reader: ByteReader): StoredSchema {
+function readSchema(reader: ByteReader, isStrict: boolean): StoredSchema {
   return {
+    isStrict,
     filter: reader.text(),
     text: reader.text(),
     refused: reader.varint(),

@@ -25,7 +25,7 @@ const REFUSALS = [
   /unevaluatedItems is not supported/,
   /unevaluatedProperties is not supported together with if/,
   /has a \$ref beside a nested \$id/,
-  /\\p\{Letter\}.* must be valid for RE2/,
+  /is not a keyword|is a keyword of another draft/,
   /enum must have non-empty array/,
   /cannot be named "__proto__"/,
   /cannot have an empty name/,

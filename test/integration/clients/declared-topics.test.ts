@@ -96,9 +96,10 @@ describe("publishing", () => {
 
   it("validates the result of a patch and of an update", async () => {
     expect((await client.patch("d/readings/1", { n: 1 })).value).toEqual({ n: 1, unit: "C" });
-    const updated = await client.update("d/readings/1", (old) => ({ n: old!.n + old!.unit.length }));
+    const updated = await client.update("d/readings/1", (old) => ({ n: old!.n + 1 }));
     expect(updated.value).toEqual({ n: 2, unit: "C" });
-    await expect(client.patch("d/readings/1", wrong)).rejects.toMatchObject({ ...INVALID, mayBeDone: true });
+    await expect(client.patch("d/readings/1", wrong)).rejects.toMatchObject(INVALID);
+    expect(await textsOf("d/readings/1")).toEqual(['{"n":1}', '{"n":2}']);
   });
 });
 

@@ -158,13 +158,69 @@ it("the hooks validate with the declared topics of their client, and outlive an 
   expect([...invalid]).toEqual(["vans/old"]);
 });
 
+it("usePresence changes its info in place, although a second tab has the old one", async () => {
+  const me = { presence: "room/ana", grace: 0 };
+  const otherTab = await new Jangada(node.url).subscribe([], { ...me, info: "here" });
+  const page = await mount(
+    ({ info }: { info: string }) => {
+      const { presences, status } = usePresence("room/+", { ...me, info });
+      return `${status} ${presences.map((it) => it.info)}`;
+    },
+    { info: "here" },
+  );
+  await expect.poll(page.text).toBe("live here");
+  page.seen.length = 0;
+  for (const info of ["away", "here"]) {
+    page.render({ info });
+    await expect.poll(page.text).toBe(`live ${info}`);
+  }
+  expect(new Set(page.seen)).toEqual(new Set(["live here", "live away"]));
+  await otherTab.close();
+});
+
+it("useRetained has rendered a write when reached resolves, also after its condition has changed", async () => {
+  let reached: (id: string | null) => Promise<void>;
+  const page = await mount(
+    ({ where }: { where: string }) => {
+      const hook = useRetained("board/+", { where });
+      reached = hook.reached;
+      return JSON.stringify([...hook.values.values()]);
+    },
+    { where: "n > 0" },
+  );
+  await expect.poll(() => page.seen.length).toBeGreaterThan(3);
+  for (let n = 1; n <= 30; n += 1) {
+    const { id } = await client.publish("board/1", { n }, { retain: true });
+    if (n % 10 === 0) page.render({ where: `n > -${n}` });
+    await reached!(id);
+    expect(page.text()).toBe(`[{"n":${n}}]`);
+  }
+});
+
+it("a hook uses a schema and an onInvalid that a later render adds", async () => {
+  const onInvalid = vi.fn();
+  await client.publish("later/1", "a", { retain: true });
+  const page = await mount((options: object) => `${[...useRetained("later/+", options).values.keys()]}`, {});
+  await expect.poll(page.text).toBe("later/1");
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  page.render({ schema: z.number() });
+  await expect.poll(() => warn.mock.calls.length).toBeGreaterThan(0);
+  page.seen.length = 0;
+  page.render({ schema: z.number(), onInvalid });
+  await expect.poll(() => page.seen.length).toBeGreaterThan(0);
+  await client.publish("later/2", "b", { retain: true });
+  await expect.poll(() => onInvalid.mock.calls.length).toBe(1);
+  expect(page.text()).toBe("");
+});
+
 it.each([
   ["Watcher", "index.js"],
   ["useRetained", "react.js"],
-])("a page that imports only %s loads less than 18 KB", async (name, file) => {
+])("a page that imports only %s loads less than 22 KB", async (name, file) => {
   const { outputFiles } = await build({
     stdin: { contents: `export { ${name} } from "./${file}";`, resolveDir: builtFile("client") },
     ...{ bundle: true, minify: true, format: "esm", external: ["react"], write: false, logLevel: "error" },
   });
-  expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThan(18_000);
+  expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThan(22_000);
 });

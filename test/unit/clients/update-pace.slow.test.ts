@@ -37,7 +37,7 @@ async function race(paces: readonly ContentionBackoff[], forMs: number, wayMs = 
   const writing = paces.map(async (pace) => {
     do {
       const start = performance.now();
-      await update<number>(ask, pace, "n", (n = 0) => n + 1, {});
+      await update(ask, pace, "n", (n = 0) => Number(n) + 1, {});
       took.push(performance.now() - start);
     } while (performance.now() < endsAt);
   });

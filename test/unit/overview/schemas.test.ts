@@ -11,8 +11,8 @@ const lastRefusal = {
   bridge: "",
 };
 const schemas = [
-  { filter: "a/+", text: "{}", refused: 3, lastRefusal },
-  { filter: "b", text: "{}", refused: 0, lastRefusal: null },
+  { filter: "a/+", text: "{}", isStrict: true, refused: 3, lastRefusal },
+  { filter: "b", text: "{}", isStrict: true, refused: 0, lastRefusal: null },
 ];
 
 it("a refusal is a warning for 15 minutes, for viewers who may read its topic", () => {

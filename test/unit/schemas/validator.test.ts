@@ -1,5 +1,6 @@
 /** Tests the validator's reasons, its drafts, and the limits that keep a schema or a payload from stalling a node. */
 import { describe, expect, it } from "vitest";
+import * as z from "zod";
 import { limits } from "../../../src/base/limits/limits.ts";
 import {
   commandAllowance,
@@ -10,8 +11,9 @@ import {
 } from "../../../src/services/schemas/validators.ts";
 
 const compiler = newCompiler();
-const compiled = (schema: unknown) => compileNew(compiler, { filter: "t", text: JSON.stringify(schema) });
-const messageOf = (text: string, retain = false) => ({ payload: Buffer.from(text), retain });
+const compiled = (schema: unknown, isStrict = true) =>
+  compileNew(compiler, { filter: "t", text: JSON.stringify(schema), isStrict });
+const messageOf = (text: string, retain = false) => ({ payload: Buffer.from(text), retain, contentType: "" });
 const faultOf = (schema: unknown, text: string) => faultOfMessage(compiled(schema).validate, messageOf(text));
 const times = <Item>(length: number, item: (at: number) => Item) =>
   Array.from({ length }, (_, at) => item(at));
@@ -30,6 +32,11 @@ const TAGGED = {
   ],
 };
 const CLOSED = { additionalProperties: false };
+const ROW = Object.fromEntries(times(9, (at) => [`f${at}`, 1]));
+const CLOSED_ROW = {
+  ...CLOSED,
+  properties: Object.fromEntries(Object.keys(ROW).map((name) => [name, NUMBER])),
+};
 const TOO_MUCH_WORK = /^checking the payload takes too much work/;
 
 describe("a reason", () => {
@@ -77,7 +84,28 @@ describe("a reason", () => {
 describe("a payload", () => {
   it("that is not JSON is checked as a string", () => {
     expect(faultOf({ enum: ["on"] }, "on")).toBeNull();
-    expect(faultOf({ type: "string" }, "123")).toBe("the payload must be string");
+  });
+
+  it.each([
+    [{ type: "string" }, "12345678", null],
+    [{ enum: ["1", "true"] }, "true", null],
+    [{ type: "string", maxLength: 2 }, "123", "the payload must not have more than 2 characters"],
+    [{ type: "integer" }, "1.5", "the payload must be integer"],
+    [{ minimum: 0 }, "-5", "the payload must be >= 0"],
+    [{ type: "string" }, "[1]", "the payload must be string"],
+  ])("that is bare is a string only if the schema wants one: %j, %s", (schema, text, fault) => {
+    expect(faultOf(schema, text)).toBe(fault);
+  });
+
+  it("that is sent as JSON keeps its type", () => {
+    const message = { ...messageOf("123"), contentType: "application/json; charset=utf-8" };
+    expect(faultOfMessage(compiled({ type: "string" }).validate, message)).toBe("the payload must be string");
+  });
+
+  it("that is not UTF-8 is not JSON", () => {
+    const message = { ...messageOf(""), payload: Buffer.from('{"city":"São Paulo"}', "latin1") };
+    expect(faultOfMessage(compiled({ type: "object" }).validate, message)).toMatch(/not valid UTF-8/);
+    expect(faultOfMessage(compiled(true).validate, message)).toBeNull();
   });
 
   it("that is empty is valid only if it clears a retained message", () => {
@@ -102,7 +130,7 @@ describe("a payload", () => {
   it("equals a constant whatever the order of its fields", () => {
     expect(faultOf({ const: { a: 1, b: [2] } }, '{"b":[2.0],"a":1}')).toBeNull();
     expect(faultOf({ enum: [{}, "1"] }, '"1"')).toBeNull();
-    expect(faultOf({ enum: [{}, "1"] }, "1")).toMatch(/must be one of/);
+    expect(faultOf({ items: { enum: [{}, "1"] } }, "[1]")).toMatch(/must be one of/);
     expect(faultOf({ const: [null] }, "[1e999]")).toBe("the payload must be [null]");
   });
 });
@@ -113,13 +141,15 @@ describe("a schema", () => {
     ["https://json-schema.org/draft/2020-12/schema", { prefixItems: [NUMBER] }],
     ["https://json-schema.org/draft/2019-09/schema", { items: [NUMBER] }],
     ["http://json-schema.org/draft-07/schema#", { items: [NUMBER] }],
+    ["http://json-schema.org/draft-06/schema#", { items: [NUMBER] }],
+    ["http://json-schema.org/draft-04/schema#", { items: [NUMBER] }],
   ])("with the $schema %s has the tuples of its draft", ($schema, tuple) => {
     expect(faultOf({ $schema, ...tuple }, '[1,"x"]')).toBeNull();
     expect(faultOf({ $schema, ...tuple }, '["x"]')).toBe('"0" must be number');
   });
 
   it.each([
-    ["another draft", { $schema: "http://json-schema.org/draft-04/schema#" }, /2020-12, 2019-09 or 7/],
+    ["another draft", { $schema: "http://json-schema.org/draft-03/schema#" }, /2020-12, 2019-09, 7, 6 or 4/],
     ["a list", [], /an object, true or false/],
     ["null", null, /an object, true or false/],
     ["an unknown type", { type: "float" }, /"type" must be one of/],
@@ -138,7 +168,7 @@ describe("a schema", () => {
 
   it("is refused if it is nested too deeply", () => {
     const text = `${'{"not":'.repeat(8_000)}{}${"}".repeat(8_000)}`;
-    expect(() => compileNew(compiler, { filter: "t", text })).toThrow(/cannot be used/);
+    expect(() => compileNew(compiler, { filter: "t", text, isStrict: true })).toThrow(/cannot be used/);
   });
 
   it("with $async still refuses an invalid payload", () => {
@@ -146,9 +176,9 @@ describe("a schema", () => {
   });
 
   it("gets a warning for each part that has no effect", () => {
-    expect(compiled({ requierd: ["a"], type: "string", format: "email" }).warnings).toEqual([
-      'unknown keyword: "requierd"',
-      'the format "email" is not checked; add a pattern to enforce it',
+    expect(compiled({ unit: "m", type: "string", format: "iban" }).warnings).toEqual([
+      'unknown keyword: "unit"',
+      'the format "iban" is not checked; add a pattern to enforce it',
     ]);
     expect(compiled(NUMBER).warnings).toEqual([]);
   });
@@ -165,7 +195,7 @@ describe("a schema", () => {
 
   it("is compiled once for each revision, and passes no payload if this node cannot compile it", () => {
     const validators = new Validators();
-    const schema = { filter: "t", text: '{"pattern":"(?=a)"}' };
+    const schema = { filter: "t", text: '{"pattern":"(?=a)"}', isStrict: true };
     const validate = validators.of(schema, 1);
     expect(faultOfMessage(validate, messageOf("a"))).toMatch(/cannot use the topic's schema/);
     expect(validators.of(schema, 1)).toBe(validate);
@@ -174,6 +204,18 @@ describe("a schema", () => {
 });
 
 describe("the work for a payload", () => {
+  it.each([
+    ["one of 1,500 codes", { enum: times(1_500, String) }, "1499"],
+    ["twelve codes of 500", { items: { enum: times(500, String) } }, times(12, String)],
+    ["the last of 1,000 alternatives", { anyOf: times(1_000, (at) => ({ const: at })) }, 999],
+    ["none of 1,500 fields", { properties: Object.fromEntries(times(1_500, (at) => [at, true])) }, {}],
+    ["a picture of 1 MB", z.toJSONSchema(z.base64()), Buffer.alloc(1e6, "picture").toString("base64")],
+    ["10,000 dates", z.toJSONSchema(z.array(z.iso.datetime())), times(10_000, (at) => new Date(at))],
+    ["24,000 rows", { items: CLOSED_ROW }, times(24_000, () => ROW)],
+  ])("suffices for %s", (_, schema, value) => {
+    expect(faultOf(schema, JSON.stringify(value))).toBeNull();
+  });
+
   it("does not explode with a pattern that backtracks", () => {
     expect(faultOf({ pattern: "^(a+)+$" }, `"${"a".repeat(5_000)}!"`)).toMatch(/must match pattern/);
   });

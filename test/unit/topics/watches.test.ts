@@ -27,8 +27,8 @@ function setUp(values: number, heldBytesMax = 1e9) {
         show: (page) => void sink.pages.push(page),
         failed: expect.unreachable,
       },
-      { filters: filterSetOf(["t/+"]), sinceMs: 0, intervalMs },
-      null,
+      { filters: filterSetOf(["t/+"]), sinceMs: 0, intervalMs, where: null },
+      { after: null },
     );
     watch.resume();
     settle();

@@ -71,9 +71,9 @@ it("messages that are read with a schema have the schema's output type", () => {
   expectTypeOf(itemOf(() => client.subscribe("a"))).not.toHaveProperty("value");
 });
 
-it("an update's callback takes the schema's output and returns its input", () => {
+it("an update's callback takes and returns the schema's input", () => {
   expectTypeOf(
-    async () => (await client.update("a", (old) => ({ n: `${(old?.n ?? 0) + 1}` }), { schema })).value,
+    async () => (await client.update("a", (old) => ({ n: `${old?.n}1` }), { schema })).value,
   ).returns.resolves.toEqualTypeOf<Output | undefined>();
   void (() => client.update("a", (n = 0) => n + 1, { schema: z.number() }));
   void (() => client.update("a", () => ({ n: "1", unit: "F" }), { schema }));
@@ -82,8 +82,9 @@ it("an update's callback takes the schema's output and returns its input", () =>
   void (() => client.update("a", (old) => old && { items: [...old.items, "b"] }, { schema: list }));
   void (() => client.update("a", () => ({ items: [] }), { schema: list }));
   void (() => client.update("a", () => null, { schema: list }));
-  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.update("a", (old) => old, { schema }));
+  // @ts-expect-error This is the schema's output type, not its input.
+  void (() => client.update("a", () => ({ n: 1 }), { schema }));
 });
 
 it("a caller and a responder share their schemas", () => {

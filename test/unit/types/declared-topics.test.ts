@@ -10,16 +10,19 @@ import {
   type Job,
   type Published,
   type TopicMessage,
+  topic,
   type WatchedValues,
   Watcher,
 } from "../../../clients/js/src/index.ts";
 import type { FiltersOf } from "../../../clients/js/src/messages/declared-types.ts";
 import type {
+  useJangada as UseJangada,
   useMessages as UseMessages,
   useRetained as UseRetained,
 } from "../../../clients/js/src/react.ts";
 import type { startBroker as StartBroker } from "../../../src/embed/server.ts";
 
+declare const useJangada: typeof UseJangada;
 declare const useMessages: typeof UseMessages;
 declare const useRetained: typeof UseRetained;
 declare const startBroker: typeof StartBroker;
@@ -119,6 +122,49 @@ it("each message of a transaction or a job has the type of its topic", () => {
       // @ts-expect-error A field has the wrong type.
       job.done({ publish: [{ topic: "trucks/1/load", payload: { kg: 1 } }] });
     }
+  });
+});
+
+it("a message of a transaction or a job takes every option, and may be spread in", () => {
+  compiles(async () => {
+    const topic = `trucks/${id}/position` as const;
+    client.transaction({ publish: [{ topic, payload: { lat: 1 }, retain: true }] });
+    client.transaction({ publish: [{ topic: "logs/a", payload: "a", end: true, delay: 5, qos: 1 }] });
+    client.transaction({ publish: [{ topic: "other", payload: 1, retain: false, event: "a" }] });
+    client.transaction({ publish: [{ topic, payload: { lat: 1 }, retain: true, ifVersion: null }] });
+    for (const one of [client, new Jangada()])
+      one.transaction({
+        publish: [
+          ...(count > 0 ? [{ topic: "a", payload: { own: true }, schema }] : []),
+          ...(count > 1 ? [{ topic: "b", payload: 1 }] : []),
+        ],
+      });
+    for await (const job of client.consume("work"))
+      job.done({ publish: [{ topic: "trucks/1/load", payload: { kg: "1" }, retain: true, end: true }] });
+    // @ts-expect-error A field has the wrong type.
+    client.transaction({ publish: [{ topic, payload: { lat: "1" }, retain: true }] });
+    // @ts-expect-error Only a retained message may be cleared.
+    client.transaction({ publish: [{ topic, payload: "" }] });
+    // @ts-expect-error The payload does not fit the message's own schema.
+    client.transaction({ publish: [{ topic: "a", payload: { own: 1 }, schema }] });
+  });
+});
+
+it("a write has the input type, however its topic and its client were made", () => {
+  compiles(() => {
+    const cards = defineTopics({
+      card: z.object({ who: z.string().nullable(), note: z.string().nullish() }),
+    });
+    const typed = useJangada<typeof cards>();
+    typed.patch("card", { who: "ana", note: null });
+    // @ts-expect-error This would remove a required field.
+    typed.patch("card", { who: null });
+    // @ts-expect-error A field has the wrong type.
+    client.publish(`trucks/${topic`${id}`}/position`, { lat: "1" });
+    client.update("trucks/1/load", (old) => {
+      expectTypeOf(old).toEqualTypeOf<{ kg: string } | undefined>();
+      return old;
+    });
   });
 });
 

@@ -58,7 +58,9 @@ function PublishForm({
     // A user who gets no response may press again, which must not store the same message twice.
     if (sending.current === draft) return;
     sending.current = draft;
-    const { payload, retain, qos } = draft;
+    const { retain, qos } = draft;
+    // The client would mark a text such as 21.5 as a string, but the form publishes as a device does.
+    const payload = new TextEncoder().encode(draft.payload);
     const task = (): Promise<unknown> =>
       jangada.publish(draft.topic, payload, { retain, qos }).catch(explainInvalid);
     const isPublished = await runAction(task, `published to ${draft.topic}`);

@@ -22,7 +22,7 @@ import type * as Wire from "../wire.ts";
 
 export interface Ticket extends Wire.Ticket {}
 
-export interface TicketOptions extends PresenceOptions, PublisherOptions, Cancellable {
+export interface TicketOptions extends Omit<PresenceOptions, "replaceInfo">, PublisherOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;
   /**
    * Hides the messages from before this time, including retained ones. It is a `Date`, milliseconds since 1970, an
@@ -59,6 +59,8 @@ export function ticketBody(topics: readonly string[], options: TicketOptions): o
   // Dropping one of these would give the ticket's holder the whole history.
   const start = ["from", "last", "after"].find((name) => Object(options)[name] !== undefined);
   if (start !== undefined) refuse(`a ticket has no option ${start}: since hides older messages`);
+  if (Object(options).where !== undefined)
+    refuse("a ticket cannot carry where, which is no permission: give such values their own topics");
   if (options.since === null) refuse("the option since of a ticket is null: give a date, or leave it out");
   const since = timeInQuery(options.since);
   const { presence: topic, info, grace } = presenceFields(options);

@@ -19,8 +19,9 @@ import {
   type WithSchema,
 } from "../messages/schema.ts";
 import {
-  type DeclaredMessages,
+  type AnyMessage,
   type PayloadOf,
+  type Publishing,
   withDeclared,
   withDeclaredMessages,
 } from "../publishing/declared-writes.ts";
@@ -166,8 +167,8 @@ export class Job<Declared extends TopicDeclaration = AnyTopics> extends TopicMes
    * part of the same transaction, so they are published exactly once. If the transaction fails, for example
    * with `precondition_failed`, the job remains unacknowledged.
    */
-  done<const Schemas extends readonly unknown[], const Names extends readonly string[] = readonly string[]>(
-    options?: DoneOptions<Schemas> & DeclaredMessages<Declared, Names>,
+  done<const Messages extends readonly AnyMessage[] = []>(
+    options?: Omit<DoneOptions, "publish"> & Publishing<Declared, Messages>,
   ): Promise<boolean>;
   done(options?: DoneOptions): Promise<boolean> {
     return options === undefined
@@ -245,9 +246,11 @@ function validJobs(
   const checking = { ...options, topics, signalOf: (job: Job) => job.signal };
   // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
   // failed, because it may work next time.
-  return onlyValid(all, checking, ({ issues, message: reason }, job) =>
-    issues === undefined ? job.retry({ reason }) : job.dead({ reason }),
-  );
+  return onlyValid(all, checking, (error, job) => {
+    if (error === undefined) return job.done();
+    const reason = error.message;
+    return error.issues === undefined ? job.retry({ reason }) : job.dead({ reason });
+  });
 }
 
 export function consumeBatches(

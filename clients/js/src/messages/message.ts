@@ -3,6 +3,7 @@
  */
 import { JangadaError } from "../base/errors.ts";
 import type * as Wire from "../wire.ts";
+import { jsonIn } from "./payload-value.ts";
 
 /** A message in the JSON format that a node sends. */
 export interface MessageRecord extends Wire.Envelope {}
@@ -105,7 +106,7 @@ export class TopicMessage {
    */
   json(): unknown {
     try {
-      return JSON.parse(this.text());
+      return jsonIn(this);
     } catch (cause) {
       throw new SyntaxError(`the message ${this.id} of ${this.topic} is not JSON`, { cause });
     }

@@ -2,6 +2,7 @@
 import { JangadaError, type SchemaIssue } from "../base/errors.ts";
 import type { Cancellable } from "../requests/managing.ts";
 import type { TopicMessage } from "./message.ts";
+import { type Encoded, JSON_TYPE, valuesIn } from "./payload-value.ts";
 
 /**
  * A validator that follows Standard Schema 1 (standardschema.dev), as those of zod, Valibot and ArkType do.
@@ -114,54 +115,56 @@ export function checkedTopics(topics: TopicDeclaration | undefined): TopicDeclar
 }
 
 /**
- * Parses a payload as JSON, or returns `undefined` if it is empty. Text that is not JSON is returned
- * unchanged, because devices send unquoted words such as ON.
+ * Validates a payload, and returns the value that the schema has accepted with the schema's output. `what` describes
+ * the payload in error messages. Throws `invalid_payload`, which has `issues` if the payload is invalid, and none if
+ * the validator threw or timed out.
  */
-export function valueIn(text: string): unknown {
-  try {
-    return text === "" ? undefined : JSON.parse(text);
-  } catch {
-    return text;
+export async function validated(
+  schema: Schema,
+  payload: Encoded,
+  what: string,
+  signal?: AbortSignal,
+): Promise<{ readonly input: unknown; readonly output: unknown }> {
+  checkSchema(schema);
+  const values = valuesIn(payload);
+  let issues: readonly SchemaIssue[] | undefined;
+  for (const input of values) {
+    let verdict: Verdict<unknown>;
+    try {
+      const result = schema["~standard"].validate(input);
+      verdict = "then" in result ? await inTime(result, signal) : result;
+    } catch (cause) {
+      signal?.throwIfAborted();
+      throw new JangadaError("invalid_payload", oneLine(`the schema failed on ${what}: ${cause}`), { cause });
+    }
+    // The Standard Schema specification lets a validator report success with any falsy `issues` value.
+    if (!verdict.issues) return { input, output: verdict.value };
+    issues ??= verdict.issues;
   }
+  const text = payload.text();
+  const isText = values.length === 1 && values[0] === text;
+  const kind = text === "" ? " is empty, and" : isText ? " is not JSON, and" : "";
+  const reasons = issues?.slice(0, ISSUES_NAMED_MAX).map(wordsOf).join("; ");
+  throw new JangadaError("invalid_payload", oneLine(`${what}${kind} does not fit the schema: ${reasons}`), {
+    issues,
+  });
 }
 
-/**
- * Validates a payload and returns the schema's output. `what` describes the payload in error messages. Throws
- * `invalid_payload`, which has `issues` if the payload is invalid, and none if the validator threw or timed
- * out.
- */
+/** Validates the text that the client is about to send, and returns the schema's output. A number stays a number. */
 export async function outputOf(
   schema: Schema,
   text: string,
   what: string,
   signal?: AbortSignal,
 ): Promise<unknown> {
-  checkSchema(schema);
-  const value = valueIn(text);
-  let verdict: Verdict<unknown>;
-  try {
-    const result = schema["~standard"].validate(value);
-    verdict = "then" in result ? await inTime(result, signal) : result;
-  } catch (cause) {
-    signal?.throwIfAborted();
-    throw new JangadaError("invalid_payload", oneLine(`the schema failed on ${what}: ${cause}`), { cause });
-  }
-  const { issues } = verdict;
-  // The payload is valid. The Standard Schema specification lets a validator report success with any falsy
-  // `issues` value.
-  if (!issues) return verdict.value;
-  const kind = text === "" ? " is empty, and" : value === text ? " is not JSON, and" : "";
-  const reasons = issues.slice(0, ISSUES_NAMED_MAX).map(wordsOf).join("; ");
-  throw new JangadaError("invalid_payload", oneLine(`${what}${kind} does not fit the schema: ${reasons}`), {
-    issues,
-  });
+  return (await validated(schema, { text: () => text, contentType: JSON_TYPE }, what, signal)).output;
 }
 
 /**
  * If there is a schema, or one is declared for the message's topic, validates the payload and adds the output as
  * `value`. Throws `invalid_payload` if validation fails.
  */
-export async function checked<Message extends { text(): string; id?: string; topic?: string }>(
+export async function checked<Message extends Encoded & { id?: string; topic?: string }>(
   message: Message,
   { schema, topics, signal }: AnySchema & WithTopics & Cancellable,
   what = `the message ${message.id} of ${message.topic}`,
@@ -169,7 +172,7 @@ export async function checked<Message extends { text(): string; id?: string; top
   const declared = schema === undefined ? topics?.match(message.topic ?? "") : undefined;
   const used = schema ?? declared?.schema;
   if (used === undefined) return message;
-  const value = await outputOf(used, message.text(), what, signal);
+  const { output: value } = await validated(used, message, what, signal);
   return Object.assign(message, { value }, declared && { declaredAs: declared.filter });
 }
 
@@ -184,14 +187,14 @@ interface Checking<Message> extends AnySchema, WithTopics, InvalidOptions, Cance
 }
 
 /**
- * Yields the `messages` that pass schema validation, and reports the others to `options.onInvalid`. The
- * optional `setAside` runs first for each invalid message. `consume` uses it to move an invalid job to the
- * dead-letter queue.
+ * Yields the `messages` that pass schema validation, and reports the others to `options.onInvalid`. A message that
+ * clears a retained value is skipped too unless the schema accepts `undefined`, but it is no failure. `setAside` runs
+ * first for each skipped message, without an error for such a one. `consume` uses it to acknowledge the job.
  */
 export function onlyValid<Message extends TopicMessage>(
   messages: AsyncGenerator<Message, void, void>,
   options: Checking<Message>,
-  setAside?: (error: JangadaError, message: Message) => Promise<unknown>,
+  setAside?: (error: JangadaError | undefined, message: Message) => Promise<unknown>,
 ): AsyncGenerator<Message, void, void> {
   const { schema, topics, onInvalid = consoleReporter() } = options;
   async function* valid(): AsyncGenerator<Message, void, void> {
@@ -204,8 +207,9 @@ export function onlyValid<Message extends TopicMessage>(
         // Any error other than `invalid_payload` means that an abort signal interrupted the validation. The
         // message may be valid, so skip it without reporting it as invalid.
         if (!(error instanceof JangadaError && error.code === "invalid_payload")) continue;
-        await setAside?.(error, message);
-        onInvalid(error, message);
+        const failure = message.retain && message.text() === "" ? undefined : error;
+        await setAside?.(failure, message);
+        if (failure !== undefined) onInvalid(failure, message);
         continue;
       }
       yield message;

@@ -3,7 +3,8 @@
 import { JangadaError } from "../base/errors.ts";
 import type { OptionChecks } from "../base/options.ts";
 import { shaped } from "../base/shape.ts";
-import { type AnySchema, outputOf, type Schema, valueIn } from "../messages/schema.ts";
+import { JSON_TYPE, needsStringType, STRING_TYPE, valueIn } from "../messages/payload-value.ts";
+import { type AnySchema, outputOf, type Schema } from "../messages/schema.ts";
 import type { Query } from "../requests/address.ts";
 import type { Request } from "../requests/exchange.ts";
 import type * as Wire from "../wire.ts";
@@ -168,7 +169,21 @@ export async function publishLines(
   }
   if (schema !== undefined)
     for (const [nth, line] of lines.entries()) await outputOf(schema, line, `payload ${nth}`, signal);
-  return publish(asBytes(lines.join("\n")), LINES_TYPE, options);
+  return publish(
+    asBytes(lines.join("\n")),
+    schema === undefined ? typeOfLines(payloads) : LINES_TYPE,
+    options,
+  );
+}
+
+/** Tells the node which lines get `STRING_TYPE`, with a hexadecimal digit for four lines, the first in bit 0. */
+function typeOfLines(payloads: readonly unknown[]): string {
+  const digits: number[] = [];
+  for (const [nth, payload] of payloads.entries())
+    if (typeof payload === "string" && needsStringType(payload))
+      digits[nth >> 2] = (digits[nth >> 2] ?? 0) | (1 << (nth & 3));
+  const strings = Array.from(digits, (digit = 0) => digit.toString(16)).join("");
+  return strings === "" ? LINES_TYPE : `${LINES_TYPE}; strings=${strings}`;
 }
 
 function publish(
@@ -238,13 +253,14 @@ export async function encodePayload(
   if (schema !== undefined) {
     const text = textOf(payload, schema);
     await outputOf(schema, text, "the payload", signal);
-    return { bytes: asBytes(text), ...(text !== "" && text !== payload && { type: "application/json" }) };
+    return { bytes: asBytes(text), ...(text !== "" && text !== payload && { type: JSON_TYPE }) };
   }
   if (payload instanceof Blob) {
     return { bytes: new Uint8Array(await payload.arrayBuffer()), type: payload.type };
   }
   const bytes = bytesOf(payload);
-  return bytes === undefined ? { bytes: asBytes(jsonOf(payload)), type: "application/json" } : { bytes };
+  if (bytes === undefined) return { bytes: asBytes(jsonOf(payload)), type: JSON_TYPE };
+  return typeof payload === "string" && needsStringType(payload) ? { bytes, type: STRING_TYPE } : { bytes };
 }
 
 /** Returns a copy of a string or binary payload as bytes, or `undefined` for any other type. */

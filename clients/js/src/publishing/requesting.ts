@@ -6,6 +6,7 @@
 import { hasCode, JangadaError, withUnknownOutcome } from "../base/errors.ts";
 import type { OptionChecks } from "../base/options.ts";
 import type { Author } from "../credentials/author.ts";
+import { jsonIn } from "../messages/payload-value.ts";
 import { checked, checkSchema, type Schema } from "../messages/schema.ts";
 import { withFailover } from "../requests/ask.ts";
 import { Exchange, RESPONSE_MS_MAX, type Request } from "../requests/exchange.ts";
@@ -121,7 +122,7 @@ export class Reply {
 
   /** Parses the payload as JSON. Throws `SyntaxError` if it is not valid JSON. */
   json(): unknown {
-    return JSON.parse(this.text());
+    return jsonIn(this);
   }
 
   /** Returns what `JSON.stringify` writes: the fields, with `payload`, or `payloadBase64` if not UTF-8. */

@@ -44,7 +44,7 @@ const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
  * which tells the node to reset that setting. `Infinity` is allowed for the settings in `MAY_BE_INFINITE`,
  * where `null` means "unlimited".
  */
-export function json(value: object): Pick<Request, "headers" | "body"> {
+export function json(value: object | boolean): Pick<Request, "headers" | "body"> {
   const body = JSON.stringify(value, (name, field: unknown) => {
     if (typeof field !== "number" || Number.isFinite(field)) return field;
     return field > 0 && MAY_BE_INFINITE.test(name)

@@ -47,7 +47,7 @@ export function follow(
       node = nodes.current;
       await beforeConnecting?.(node);
       const read = page.location === undefined || request.credentials.isTicket ? readStream : readShared;
-      return read(node, { ...request, retained }, cursor);
+      return read(node, { ...request, retained, tellsPlaces: retained }, cursor);
     },
     onOpen(scope) {
       wasOpen = true;
@@ -131,8 +131,10 @@ export async function* resuming(
         if (item.kind === "open") source.onOpen(item.scope);
         else attempt = 0;
         if (item.id !== undefined) cursor = { after: item.id };
-        if (endsRetained(item)) retained = false;
-        yield item;
+        const endsNow = retained && endsRetained(item);
+        if (endsNow) retained = false;
+        // The only place that matters to the caller is the one after the retained messages.
+        if (item.kind !== "place" || endsNow) yield item;
         if (isLast(item)) return;
       }
     } catch (failure) {

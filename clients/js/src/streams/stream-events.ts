@@ -2,7 +2,7 @@
 import type { EventSourceMessage } from "eventsource-parser";
 import { checkedRecord, type MessageRecord, objectIn } from "../messages/message.ts";
 import type { EventHandlers } from "./event-parser.ts";
-import type { StreamItem } from "./stream-item.ts";
+import type { Round, StreamItem } from "./stream-item.ts";
 
 /**
  * Returns the handlers that pass one connection's items to `emit`. They throw `bad_answer` on a malformed event. The
@@ -51,15 +51,8 @@ function roundCollector(emit: (item: StreamItem) => void): (event: EventSourceMe
     else if (event === "removed") removed.push(String(objectIn(data)["topic"]));
     else if (event === "reset" || event === "ready") {
       if (event === "ready") {
-        const { id, checksum } = objectIn(data);
-        emit({
-          kind: "round",
-          id: String(id),
-          isReset,
-          records,
-          removed,
-          checksum: checksum as number | undefined,
-        });
+        const { id, checksum, reached, lost } = objectIn(data) as Partial<Round>;
+        emit({ kind: "round", id: String(id), isReset, records, removed, checksum, reached, lost });
       }
       isReset = event === "reset";
       records = [];

@@ -34,6 +34,9 @@ export interface Round {
   readonly removed: readonly string[];
   /** Identifies the whole resulting state. Only the first round of a resumed watch has it. */
   readonly checksum?: number | undefined;
+  /** The write that the request asked about with `reach`, if the state includes it, or else if it is lost. */
+  readonly reached?: string | undefined;
+  readonly lost?: string | undefined;
 }
 
 /**
@@ -64,7 +67,8 @@ export type StreamItem =
   | { readonly kind: "renewal"; readonly id?: undefined }
   /**
    * The last event of a subscription. "deleted" means that its one topic was deleted. "end" means that a
-   * subscription with `until: "end"` has reached the message published with `end`.
+   * subscription with `until: "end"` has reached the message published with `end`, or that a watch should list its
+   * values first.
    */
   | { readonly kind: "deleted" | "end"; readonly id?: undefined };
 
@@ -95,6 +99,16 @@ export function isLast({ kind }: StreamItem): boolean {
  */
 export function positionIn(id: string): number {
   return id === "earliest" ? 0 : Number.parseInt(id, 10);
+}
+
+/**
+ * Returns whether the event id `one` is at or before `other`. An id is a sequence number plus a suffix, which
+ * changes when the cluster is restored from a backup. Ids with different suffixes cannot be ordered, so the
+ * result is then false.
+ */
+export function isAtOrBefore(one: string, other: string): boolean {
+  const restOf = (id: string): string => id.replace(/^\d+/, "");
+  return restOf(one) === restOf(other) && positionIn(one) <= positionIn(other);
 }
 
 /**

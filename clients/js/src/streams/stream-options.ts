@@ -32,6 +32,11 @@ export interface PresenceOptions {
    */
   readonly info?: string | object | undefined;
   /**
+   * Shows this `info` even while another connection, such as a second tab, holds the presence with its own. The React
+   * hooks set it when `info` changes.
+   */
+  readonly replaceInfo?: boolean | undefined;
+  /**
    * How long the client is still shown as online on its `presence` topic after its last connection closes. It
    * is a number of seconds, or a duration such as `"2m"`. Defaults to 10 seconds.
    */
@@ -62,6 +67,11 @@ export interface StreamParameters extends StreamOptions {
   readonly presenceUser?: boolean | undefined;
   /** Whether the stream has the retained messages and their changes, instead of published messages. */
   readonly watch?: boolean | undefined;
+  readonly where?: string | readonly string[] | undefined;
+  /** The write that a watch's first round must include. */
+  readonly reach?: string | undefined;
+  /** Whether the node ends a watch with many values at once, so that the client lists them first. */
+  readonly preferList?: boolean | undefined;
 }
 
 export function isReplay({ last, since }: ReplayOptions): boolean {
@@ -80,8 +90,9 @@ export function presenceFields({
   presence,
   info,
   grace,
+  replaceInfo,
 }: PresenceOptions): Omit<PresenceOptions, "info"> & { readonly info: string | undefined } {
-  return { presence, info: typeof info === "object" ? JSON.stringify(info) : info, grace };
+  return { presence, info: typeof info === "object" ? JSON.stringify(info) : info, grace, replaceInfo };
 }
 
 /**
@@ -100,11 +111,16 @@ export function streamQuery(options: StreamParameters, isFirst: boolean): Query 
   return {
     ...(isFirst && replayQuery(options)),
     ...presenceFields(options),
+    // A reconnect must not undo a later change by another tab.
+    replaceInfo: isFirst && options.replaceInfo ? true : undefined,
     until: options.until,
     latest: options.latest,
     publisher: options.publisher ? true : undefined,
     presenceUser: options.presenceUser,
     watch: options.watch ? true : undefined,
+    where: options.where,
+    reach: options.reach,
+    preferList: options.preferList ? true : undefined,
     waitForAccess: options.waitForAccess ? true : undefined,
   };
 }

@@ -21,7 +21,8 @@ export interface StreamClient {
 export interface TargetOptions extends PresenceOptions {
   /**
    * Whether browser tabs with the same filters and options share the stream. Defaults to `true`. Tabs never share
-   * one that uses a password, a ticket or a `token` function, nor a subscription with `until` or `latest`.
+   * one that uses a password, a ticket or a `token` function, nor a subscription with `until` or `latest`. With `false`,
+   * a watch shares nothing with the client's other watches either.
    */
   readonly isShared?: boolean;
   /** A token to use instead of the client's credentials. */
@@ -62,7 +63,8 @@ export function streamTarget(
     nodes: client.nodes,
     filters: [subscribed].flat(),
     credentials,
-    mayShareWithTabs: isShared && isNamed,
+    // Only a new connection can tell the node to replace the `info`.
+    mayShareWithTabs: isShared && isNamed && !options.replaceInfo,
     noteState: () => undefined,
   };
 }

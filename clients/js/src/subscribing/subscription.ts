@@ -16,9 +16,9 @@ export interface Subscription<Item> extends AsyncGenerator<Item, void, void> {
  * A subscription that connects when it is first awaited or iterated. It receives every message published
  * after the `await` returns.
  */
-export interface PendingSubscription<Item>
+export interface PendingSubscription<Item, Methods = unknown>
   extends Subscription<Item>,
-    Pick<Promise<Subscription<Item>>, "then" | "catch" | "finally"> {}
+    Pick<Promise<Subscription<Item> & Methods>, "then" | "catch" | "finally"> {}
 
 export interface LoopOptions {
   /** Aborting this signal closes the subscription. Its `for await` loop then ends without an error. */
@@ -73,6 +73,13 @@ class Loop<Item> {
     const step = this.#ahead ?? this.#step();
     this.#ahead = undefined;
     return step;
+  }
+
+  /** Drops the first result if the application has not asked for it yet, and returns whether it has done so. */
+  dropAhead(): boolean {
+    const isAhead = this.#ahead !== undefined;
+    this.#ahead = undefined;
+    return isAhead;
   }
 
   /** Waits until the subscription is connected. */
@@ -170,17 +177,27 @@ function asObservable<Item>(items: Subscription<Item>): object {
   return Object.fromEntries(keys.map((key) => [key, () => ({ subscribe })]));
 }
 
+/** What the further methods of a subscription can do with its loop. */
+export interface LoopControl {
+  /** Connects, unless the subscription is already connecting or closed. */
+  start(): void;
+  dropAhead(): boolean;
+}
+
 /**
  * Turns the async generator function `source` into a subscription, which connects when first awaited or
- * iterated. `source` must not throw synchronously.
+ * iterated. `source` must not throw synchronously. `methodsOf` returns further methods.
  */
-export function subscription<Item>(
+export function subscription<Item, Methods extends object = object>(
   source: Source<Item>,
   options: LoopOptions,
   lifetime: Lifetime,
-): PendingSubscription<Item> {
+  methodsOf?: (control: LoopControl) => Methods,
+): PendingSubscription<Item, Methods> & Methods {
   const loop = new Loop(source, options, lifetime);
-  const open: Subscription<Item> = {
+  const start = (): void => void opened().catch(ignore);
+  const open: Subscription<Item> & Methods = {
+    ...(methodsOf?.({ start, dropAhead: () => loop.dropAhead() }) as Methods),
     next: async () => await loop.next(),
     return: (value) => loop.close().then(async () => ({ done: true, value: await value })),
     throw: (error) => loop.close().then(() => Promise.reject(error)),
@@ -188,11 +205,11 @@ export function subscription<Item>(
     [Symbol.asyncIterator]: () => open,
     [Symbol.asyncDispose]: loop.close,
   };
-  let opening: Promise<Subscription<Item>> | undefined;
+  let opening: Promise<typeof open> | undefined;
   // Connects once, and resolves with the result of `await subscribe()`. That result, `open`, is the
   // subscription without its `then` method. With the method, `await` would treat the result as another
   // promise and never finish.
-  const opened = (): Promise<Subscription<Item>> => (opening ??= loop.open().then(() => open));
+  const opened = (): Promise<typeof open> => (opening ??= loop.open().then(() => open));
   return {
     ...open,
     ...asObservable(open),

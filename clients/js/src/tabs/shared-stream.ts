@@ -10,10 +10,10 @@
 import { Condition } from "../base/condition.ts";
 import type { Channel } from "../browser/page.ts";
 import type { ConnectionState } from "../streams/follow.ts";
-import type { Cursor, StreamItem } from "../streams/stream-item.ts";
+import { type Cursor, isAtOrBefore, type StreamItem } from "../streams/stream-item.ts";
 import { HELLO_MS_MAX, TabElection } from "./tab-election.ts";
 import type { TabPorts } from "./tab-ports.ts";
-import { isAtOrBefore, type Mark, Tail } from "./tail.ts";
+import { type Mark, Tail } from "./tail.ts";
 
 type TabMessage =
   /**
@@ -193,7 +193,8 @@ export class SharedStream {
         if (this.#joinWhenIdle(reader, item.upTo)) break;
       } else if (item.kind === "open") {
         if (item.id !== undefined) reader.onStart?.({ after: item.id });
-      } else {
+      } else if (item.kind === "place") yield item;
+      else {
         yield item;
         if (item.id !== undefined && this.#canJoinAfter(item.id)) break;
       }

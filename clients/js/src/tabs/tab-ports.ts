@@ -21,7 +21,17 @@ export function streamName(
   nodes: Nodes,
   identity: string | null,
   filters: readonly string[],
-  { presence, info, grace, publisher, presenceUser, waitForAccess, watch, latest }: StreamParameters = {},
+  {
+    presence,
+    info,
+    grace,
+    publisher,
+    presenceUser,
+    waitForAccess,
+    watch,
+    latest,
+    where,
+  }: StreamParameters = {},
 ): string {
   // Add the presence options, which control how the user is shown as online, to the name. A connection can
   // have only one set of them. Tabs with different options must therefore get different names, so that they
@@ -34,6 +44,7 @@ export function streamName(
     waitForAccess && "waitForAccess",
     watch && "watch",
     latest,
+    where,
   ].filter(Boolean);
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held, ...fields]);
 }

@@ -5,7 +5,7 @@
  */
 
 import { Condition } from "../base/condition.ts";
-import { positionIn, type StreamItem } from "../streams/stream-item.ts";
+import { isAtOrBefore, positionIn, type StreamItem } from "../streams/stream-item.ts";
 
 /**
  * How many recent events of a shared stream each browser tab buffers. `CHARACTERS_MAX` limits the total
@@ -175,16 +175,6 @@ export class Tail {
     this.#characters -= lengthOf(item);
     this.#begins = item.id ?? this.#begins;
   }
-}
-
-/**
- * Returns whether the event id `one` is at or before `other`. An id is a sequence number plus a suffix, which
- * changes when the cluster is restored from a backup. Ids with different suffixes cannot be ordered, so the
- * result is then false.
- */
-export function isAtOrBefore(one: Mark, other: Mark): boolean {
-  const restOf = (mark: Mark): string => mark.replace(/^\d+/, "");
-  return restOf(one) === restOf(other) && positionIn(one) <= positionIn(other);
 }
 
 function lengthOf(item: StreamItem): number {

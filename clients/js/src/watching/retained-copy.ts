@@ -2,15 +2,21 @@
 import type { MessageRecord } from "../messages/message.ts";
 import { positionIn, type Round } from "../streams/stream-item.ts";
 
+/** The topics that a round has changed, which may be none. `undefined` means removed. */
+export type Changes = ReadonlyMap<string, MessageRecord | undefined>;
+
 export class RetainedCopy {
   /** The id of the last round, or `undefined` if the next one must have all values. */
   id: string | undefined;
   readonly #records = new Map<string, MessageRecord>();
-  readonly #onChange: (changes: ReadonlyMap<string, MessageRecord | undefined>) => void;
+  readonly #onChange: (changes: Changes, round: Round) => void;
 
-  /** `onChange` gets the topics that a round has changed, which may be none. `undefined` means removed. */
-  constructor(onChange: (changes: ReadonlyMap<string, MessageRecord | undefined>) => void) {
+  constructor(onChange: (changes: Changes, round: Round) => void) {
     this.#onChange = onChange;
+  }
+
+  get records(): Changes {
+    return this.#records;
   }
 
   /** Returns a round that gives another copy all values of this one. */
@@ -25,7 +31,8 @@ export class RetainedCopy {
    * Applies a round. It changes nothing and returns false if the result would differ from the node's state. That
    * happens when a watch resumes, and a topic was removed or the permissions changed meanwhile.
    */
-  apply({ id, isReset, records, removed, checksum }: Round): boolean {
+  apply(round: Round): boolean {
+    const { id, isReset, records, removed, checksum } = round;
     const changes = new Map<string, MessageRecord | undefined>();
     for (const topic of isReset ? this.#records.keys() : removed)
       if (this.#records.has(topic)) changes.set(topic, undefined);
@@ -42,7 +49,7 @@ export class RetainedCopy {
       else this.#records.set(topic, record);
     }
     this.id = id;
-    this.#onChange(changes);
+    this.#onChange(changes, round);
     return true;
   }
 }

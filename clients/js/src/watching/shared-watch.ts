@@ -6,6 +6,7 @@ import type { ConnectionState } from "../streams/follow.ts";
 import type { Round } from "../streams/stream-item.ts";
 import { HELLO_MS_MAX, TabElection } from "../tabs/tab-election.ts";
 import type { TabPorts } from "../tabs/tab-ports.ts";
+import type { Questions } from "./questions.ts";
 import type { RetainedCopy } from "./retained-copy.ts";
 
 export interface FeedListener {
@@ -17,6 +18,7 @@ export interface FeedListener {
 
 type TabMessage =
   | { readonly kind: "hello" }
+  | { readonly kind: "question"; readonly id: string }
   | { readonly kind: "round"; readonly round: Round; readonly after?: string | undefined }
   /** It also shows that the leading tab is not frozen. */
   | { readonly kind: "state"; readonly state: ConnectionState | undefined };
@@ -25,6 +27,7 @@ interface SharedWatch {
   readonly name: string;
   readonly ports: TabPorts;
   readonly copy: RetainedCopy;
+  readonly questions: Questions;
   /** Reads from the nodes until `signal` is aborted. */
   readonly lead: (listener: FeedListener, signal: AbortSignal) => Promise<void>;
   readonly onState: FeedListener["onState"];
@@ -32,7 +35,7 @@ interface SharedWatch {
 
 /** Keeps the copy up to date until `signal` is aborted. Throws what `lead` throws, and another tab then leads. */
 export async function shareWatch(
-  { name, ports, copy, lead, onState }: SharedWatch,
+  { name, ports, copy, questions, lead, onState }: SharedWatch,
   signal: AbortSignal,
 ): Promise<void> {
   let state: ConnectionState | undefined;
@@ -70,7 +73,7 @@ export async function shareWatch(
     isAsking = true;
     post({ kind: "hello" });
   };
-  const follow = (message: Exclude<TabMessage, { readonly kind: "hello" }>): void => {
+  const follow = (message: Extract<TabMessage, { readonly kind: "round" | "state" }>): void => {
     clearTimeout(unanswered);
     election.onHeard();
     if (message.kind === "round") {
@@ -85,8 +88,10 @@ export async function shareWatch(
     show(message.state);
   };
   const receive = (message: TabMessage): void => {
-    if (message.kind !== "hello" && !election.isLeader) follow(message);
-    else if (message.kind === "hello" && election.isLeader) answerHello();
+    if (!election.isLeader) {
+      if (message.kind === "round" || message.kind === "state") follow(message);
+    } else if (message.kind === "hello") answerHello();
+    else if (message.kind === "question") questions.ask(message.id);
   };
   const channel = ports.channel(name, (message) => receive(message as TabMessage));
   const election = new TabElection(ports.locks, name, (ending) => {
@@ -95,8 +100,10 @@ export async function shareWatch(
     return outcome.catch(() => undefined);
   });
   const unanswered = setTimeout(() => election.takeOver(), HELLO_MS_MAX);
+  const stopAsking = questions.listen((id) => election.isLeader || post({ kind: "question", id }));
   ask();
   await election.take(signal);
+  stopAsking();
   clearTimeout(unanswered);
   channel.close();
   // A sandboxed page may not request locks.

@@ -1,14 +1,17 @@
 /** Implements `watch`: reads rounds as fast as they come, and yields the newest map whenever the loop asks for one. */
 import { Condition } from "../base/condition.ts";
-import { hasCode, isRefusal, type JangadaError } from "../base/errors.ts";
-import { type MessageRecord, type PublisherOptions, TopicMessage } from "../messages/message.ts";
+import { isRefusal } from "../base/errors.ts";
+import type { Lifetime } from "../base/lifetime.ts";
+import { RequestLocal } from "../base/request-local.ts";
+import { pause } from "../base/retry.ts";
+import { type PublisherOptions, TopicMessage } from "../messages/message.ts";
+import { type Encoded, valuesIn } from "../messages/payload-value.ts";
 import {
   type AnySchema,
   checkSchema,
   consoleReporter,
   type InvalidOptions,
-  outputOf,
-  valueIn,
+  validated,
   type WithTopics,
 } from "../messages/schema.ts";
 import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.ts";
@@ -18,10 +21,18 @@ import {
   streamTarget,
   type TargetOptions,
 } from "../subscribing/stream-target.ts";
-import type { LoopOptions } from "../subscribing/subscription.ts";
-import { RetainedCopy } from "./retained-copy.ts";
-import { type Feed, runFeed } from "./watch-feed.ts";
-import { type Entry, WatchedValues } from "./watched-values.ts";
+import {
+  type LoopControl,
+  type LoopOptions,
+  type PendingSubscription,
+  type Subscription,
+  subscription,
+} from "../subscribing/subscription.ts";
+import { type FeedOptions, Feeds } from "./feeds.ts";
+import { Reaching, type ReachOptions } from "./reaching.ts";
+import type { Feed } from "./watch-feed.ts";
+import { type Convert, WatchMaps } from "./watch-maps.ts";
+import type { WatchedValues } from "./watched-values.ts";
 
 export interface WatchOptions
   extends LoopOptions,
@@ -31,101 +42,172 @@ export interface WatchOptions
     Pick<StreamOptions, "waitForAccess"> {
   /** The shortest time between two updates from the node, such as `"1s"`. By default, each is sent at once. */
   readonly latest?: string | undefined;
+  /**
+   * A condition such as `"assignee = ana"`, or several that must all hold. The node sends only the values that meet it,
+   * and removes one that no longer does. It is no permission.
+   */
+  readonly where?: string | readonly string[] | undefined;
 }
+
+export interface Reaches<Values> {
+  /**
+   * Waits until the watch includes the write with this event id, also if that has changed nothing in it, and resolves
+   * with the map. `null`, which is the `version` of a cleared value, waits for all acknowledged writes. Throws
+   * `no_answer` after the timeout, and `no_longer_kept` if a restore has lost the write.
+   */
+  reached(id: string | null, options?: ReachOptions): Promise<Values>;
+}
+
+/** An open watch. Iterate over it with `for await`. */
+export interface Watch<Values> extends Subscription<Values>, Reaches<Values> {}
+
+/** A watch that connects when it is first awaited or iterated, or asked whether it has `reached` a write. */
+export interface PendingWatch<Values> extends PendingSubscription<Values, Reaches<Values>>, Reaches<Values> {}
 
 export interface WatchClient extends StreamClient, WithTopics {
   readonly onRestart?: Feed["onRestart"];
 }
 
-/** Converts a retained message to its value. It throws `invalid_payload` for one that is left out. */
-export type Convert<Value> = (record: MessageRecord) => Value | Promise<Value>;
+type AnyWatch = WatchOptions & InvalidOptions & { readonly presenceUser?: true };
 
-/** Yields the retained JSON values or texts, or the outputs of `options.schema` or of the declared schemas. */
-export async function* watchValues(
+const feedsOf = new WeakMap<WatchClient, RequestLocal<Feeds>>();
+/** A number for each token function and ticket, by which equal watches are told apart. */
+const numbers = new WeakMap<object, number>();
+let lastNumber = 0;
+
+/** Watches the retained JSON values or texts, or the outputs of `options.schema` or of the declared schemas. */
+export function watchValues(
   client: WatchClient,
   subscribed: Subscribed,
   options: WatchOptions & AnySchema & InvalidOptions,
-): AsyncGenerator<WatchedValues, void, void> {
-  const { signal } = options;
-  checkSchema(options.schema);
-  yield* watchMaps(client, subscribed, options, (record) => {
-    const text = record.payload ?? new TopicMessage(record).text();
-    const schema = options.schema ?? client.topics?.match(record.topic)?.schema;
-    if (schema === undefined) return valueIn(text);
-    return outputOf(schema, text, `the message ${record.id} of ${record.topic}`, signal);
+  lifetime: Lifetime,
+): PendingWatch<WatchedValues> {
+  let signal: AbortSignal | undefined;
+  const loop = new WatchLoop(client, subscribed, options, (record) => {
+    const { id, topic, payload: text, contentType } = record;
+    const payload: Encoded =
+      text === undefined ? new TopicMessage(record) : { text: () => text, contentType };
+    const schema = options.schema ?? client.topics?.match(topic)?.schema;
+    if (schema === undefined) return valuesIn(payload)[0];
+    return validated(schema, payload, `the message ${id} of ${topic}`, signal).then(({ output }) => output);
   });
+  async function* maps(
+    own: LoopOptions & { signal: AbortSignal },
+  ): AsyncGenerator<WatchedValues, void, void> {
+    signal = own.signal;
+    checkSchema(options.schema);
+    yield* loop.maps(own);
+  }
+  return subscription(maps, options, lifetime, (control) => ({
+    reached: (id: string | null, reach: ReachOptions = {}) => loop.reached(id, reach, control),
+  }));
 }
 
-export async function* watchMaps<Value>(
-  client: WatchClient,
-  subscribed: Subscribed,
-  options: WatchOptions & InvalidOptions & { readonly presenceUser?: true },
-  convert: Convert<Value>,
-): AsyncGenerator<WatchedValues<Value>, void, void> {
-  const { latest, publisher, presenceUser, waitForAccess, onInvalid = consoleReporter() } = options;
-  const changed = new Condition();
-  const over = new AbortController();
-  const end = (): void => over.abort();
-  /** The changes that the loop has not taken yet. It is `undefined` if no round has arrived since it last did. */
-  let pending: Map<string, MessageRecord | undefined> | undefined;
-  const copy = new RetainedCopy((changes) => {
-    pending ??= new Map();
-    for (const [topic, record] of changes) pending.set(topic, record);
-    changed.notify();
-  });
-  const feed: Feed = {
-    copy,
-    more: { ...presenceFields(options), latest, publisher, presenceUser, waitForAccess, watch: true },
+export class WatchLoop<Value> {
+  readonly #client: WatchClient;
+  readonly #subscribed: Subscribed;
+  readonly #options: AnyWatch;
+  readonly #maps: WatchMaps<Value>;
+  readonly #reaching = new Reaching();
+
+  constructor(client: WatchClient, subscribed: Subscribed, options: AnyWatch, convert: Convert<Value>) {
+    this.#client = client;
+    this.#subscribed = subscribed;
+    this.#options = options;
+    this.#maps = new WatchMaps(convert, options.onInvalid ?? consoleReporter());
+  }
+
+  async *maps({
+    signal,
+    onConnection,
+  }: LoopOptions & { readonly signal: AbortSignal }): AsyncGenerator<WatchedValues<Value>, void, void> {
+    if (signal.aborted) return;
+    const [maps, reaching] = [this.#maps, this.#reaching];
+    const changed = new Condition();
+    let end: { readonly failure: unknown } | undefined;
+    const feeds = feedsOf.get(this.#client) ?? new RequestLocal(() => new Feeds());
+    feedsOf.set(this.#client, feeds);
+    const { questions, leave } = feeds.current.join(
+      {
+        onChanges(changes, round) {
+          maps.add(changes);
+          reaching.onRound(round);
+          changed.notify();
+        },
+        onState: (state) => onConnection?.(state),
+        onFailure(failure) {
+          end = { failure };
+          reaching.onEnd(failure);
+          changed.notify();
+        },
+      },
+      feedOptionsOf(this.#client, this.#subscribed, this.#options),
+    );
+    const close = (): void => {
+      leave();
+      reaching.onEnd();
+    };
+    reaching.questions = questions;
+    signal.addEventListener("abort", close);
+    try {
+      while (!signal.aborted) {
+        if (end !== undefined) throw end.failure;
+        const values = maps.hasNews ? await maps.take() : void (await changed.wait(signal));
+        if (values !== undefined) yield values;
+      }
+    } catch (failure) {
+      if (signal.aborted) return;
+      // A reader that may no longer see the values must not keep showing them.
+      const last = isRefusal(failure) ? maps.emptied() : undefined;
+      if (last !== undefined) yield last;
+      throw failure;
+    } finally {
+      signal.removeEventListener("abort", close);
+      close();
+    }
+  }
+
+  async reached(
+    id: string | null,
+    options: ReachOptions,
+    control: LoopControl,
+  ): Promise<WatchedValues<Value>> {
+    control.start();
+    await this.#reaching.wait(id, options);
+    await this.#maps.newest();
+    // A loop that is waiting gets the map before this call returns.
+    await pause(0, undefined);
+    if (control.dropAhead()) this.#maps.takeBack();
+    return (await this.#maps.newest()) as WatchedValues<Value>;
+  }
+}
+
+function feedOptionsOf(client: WatchClient, subscribed: Subscribed, options: AnyWatch): FeedOptions {
+  const { latest, publisher, presenceUser, waitForAccess, isShared = true, replaceInfo } = options;
+  const where = options.where === undefined ? undefined : [options.where].flat().sort();
+  const more = {
+    ...presenceFields(options),
+    latest,
+    publisher,
+    presenceUser,
+    waitForAccess,
+    where,
+    watch: true,
+  };
+  const hasTicket = typeof subscribed === "object" && "ticket" in subscribed;
+  const source = hasTicket ? subscribed.ticket : (options.token ?? client.credentials.token);
+  const key = JSON.stringify([hasTicket || [subscribed].flat().sort(), nameOf(source), more]);
+  return {
+    key: isShared && !replaceInfo ? key : undefined,
+    mayChangeUser: typeof source === "function",
+    more,
     target: () => streamTarget(client, subscribed, options),
     onRestart: client.onRestart ?? (() => () => undefined),
-    onState: (state) => options.onConnection?.(state),
   };
-  if (options.signal?.aborted) return;
-  options.signal?.addEventListener("abort", end);
-  const running = runFeed(feed, over.signal);
-  running.then(end, end);
-  let values: WatchedValues<Value> | undefined;
-  try {
-    while (!over.signal.aborted) {
-      const changes = pending;
-      pending = undefined;
-      if (changes === undefined) await changed.wait(over.signal);
-      else {
-        const isFirst = values === undefined;
-        values = WatchedValues.after(values, await entriesOf(changes, convert, onInvalid));
-        if (isFirst || values.changed.length > 0) yield values;
-      }
-    }
-    await running;
-  } catch (failure) {
-    if (options.signal?.aborted) return;
-    // A reader that may no longer see the values must not keep showing them.
-    if (isRefusal(failure) && values?.size)
-      yield WatchedValues.after(values, new Map(Array.from(values.keys(), (topic) => [topic, undefined])));
-    throw failure;
-  } finally {
-    options.signal?.removeEventListener("abort", end);
-    end();
-  }
 }
 
-async function entriesOf<Value>(
-  changes: ReadonlyMap<string, MessageRecord | undefined>,
-  convert: Convert<Value>,
-  onInvalid: Required<InvalidOptions>["onInvalid"],
-): Promise<ReadonlyMap<string, Entry<Value> | undefined>> {
-  const entries = new Map<string, Entry<Value> | undefined>();
-  for (const [topic, record] of changes) {
-    entries.set(topic, undefined);
-    if (record === undefined) continue;
-    const message = (): TopicMessage => new TopicMessage(record, true);
-    try {
-      const value = convert(record);
-      entries.set(topic, { value: value instanceof Promise ? await value : value, message });
-    } catch (failure) {
-      if (!hasCode(failure, "invalid_payload")) throw failure;
-      onInvalid(failure as JangadaError, message());
-    }
-  }
-  return entries;
+function nameOf(source: string | object | undefined): string | number | undefined {
+  if (!(source instanceof Object)) return source;
+  if (!numbers.has(source)) numbers.set(source, ++lastNumber);
+  return numbers.get(source);
 }

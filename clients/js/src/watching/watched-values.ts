@@ -36,28 +36,38 @@ interface ValuesByTopic<Declared extends TopicDeclaration, Filters> {
 export class WatchedValues<Value = unknown> implements ReadonlyMap<string, Value> {
   /** The topics that were added, changed or removed since the previous map. */
   readonly changed: readonly string[];
+  /** The topics that are left out because their values do not fit the schema. */
+  readonly invalid: readonly string[];
   #content: Table<Value> | { readonly next: WatchedValues<Value>; readonly undo: Changes<Value> };
   /** The number of changes since the table was last copied. A kept version holds on to all of them. */
   #chained = 0;
 
-  private constructor(table: Table<Value>, changed: readonly string[]) {
+  private constructor(table: Table<Value>, changed: readonly string[], invalid: readonly string[]) {
     this.#content = table;
     this.changed = changed;
+    this.invalid = invalid;
     // Vue does not wrap a frozen object in a proxy, through which the private fields could not be read.
     Object.freeze(this);
   }
 
-  /** @internal Returns the version after `previous`, which must be the newest, or the first version. */
+  /**
+   * @internal Returns the version after `previous`, which must be the newest, or the first version. `changed` has the
+   * changes of earlier versions that the loop has skipped.
+   */
   static after<Value>(
     previous: WatchedValues<Value> | undefined,
     changes: Changes<Value>,
+    {
+      changed = [],
+      invalid = previous?.invalid ?? [],
+    }: { readonly [List in "changed" | "invalid"]?: readonly string[] | undefined } = {},
   ): WatchedValues<Value> {
     const table: Table<Value> = previous === undefined ? new Map() : previous.#table;
     const chained = previous === undefined ? 0 : previous.#chained + changes.size;
     const isCopied = table.size === 0 || chained > table.size + CHAIN_MIN;
     const own = isCopied ? new Map(table) : table;
     const undo = apply(own, changes);
-    const next = new WatchedValues(own, [...undo.keys()]);
+    const next = new WatchedValues(own, [...new Set([...changed, ...undo.keys()])], invalid);
     if (isCopied || previous === undefined) return next;
     previous.#content = { next, undo };
     next.#chained = chained;

@@ -2,14 +2,7 @@
 import * as z from "zod";
 import { readDuration, type Warn } from "../../../../common/units.ts";
 import { invalid } from "../../../base/errors.ts";
-import {
-  CONDITION_RULE,
-  FIELD_RULE,
-  type FieldCondition,
-  type FieldPath,
-  parseCondition,
-  parseField,
-} from "../../../base/fields/syntax.ts";
+import { CONDITION_RULE, FIELD_RULE, type FieldPath, parseField } from "../../../base/fields/syntax.ts";
 import { ZONE_RULE, zoneNamed } from "../../../config/zone.ts";
 import { type CounterOptions, METERS } from "../../../store/series/counter-rules.ts";
 import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.ts";
@@ -20,11 +13,11 @@ import { refuseAmbiguous } from "../../duration-rules.ts";
 import { SINCE_RULE } from "../../replay-rules.ts";
 import type { ValuesOf } from "../request/query.ts";
 import { replayQuery } from "../request/replay.ts";
+import { conditionsIn, whereParameter } from "../request/where.ts";
 import { beforeParameter } from "./before.ts";
 
 const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
 const MAX_INCREASE_RULE = "?maxIncrease= is a number above 0 without a unit, such as 50 or 2.5";
-const CONDITIONS_MAX = 8;
 const MONTHS_MAX = 1_200;
 /**
  * The value of `?time=` that makes a time series use the time at which the broker stored each message. A
@@ -65,11 +58,7 @@ export const seriesQuery = {
     .describe(
       `The payload field that contains the device's timestamp. By default, the user property \`jangada-time\` is used, or else the time at which the message was stored. \`${STORED}\` always uses the storage time.`,
     ),
-  where: z
-    .array(z.string())
-    .max(CONDITIONS_MAX, `?where= is given at most ${CONDITIONS_MAX} times`)
-    .optional()
-    .describe(`A condition that messages must meet: ${CONDITION_RULE}. May be repeated.`),
+  where: whereParameter.describe(`A condition that messages must meet: ${CONDITION_RULE}. May be repeated.`),
   hold: z
     .string()
     .optional()
@@ -133,7 +122,7 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
     maxIncrease: query.maxIncrease,
     step: query.step === undefined ? null : stepOf(query.step, zone !== undefined),
     local: new LocalTime(zone === undefined ? null : zoneNamed(zone)),
-    selection: { conditions: where.map(conditionOf), time: timeOf(time), hasExpired: expired },
+    selection: { conditions: conditionsIn(where), time: timeOf(time), hasExpired: expired },
   };
 }
 
@@ -153,12 +142,6 @@ function timeOf(text: string | undefined): ReadingSelection["time"] {
   return text === STORED
     ? "stored"
     : parseField(text, (cause) => invalid(`?time= ${cause}: it is ${FIELD_RULE}`));
-}
-
-function conditionOf(text: string): FieldCondition {
-  return parseCondition(text, (cause) =>
-    invalid(`?where= ${cause}: it is ${CONDITION_RULE}; repeat it for several`),
-  );
 }
 
 /**

@@ -33,6 +33,7 @@ import type { Operation } from "../routes/route.ts";
 import { assertNoUndeclaredInput } from "../routes/undeclared-input.ts";
 import { conditionalWrite, conditionsOf, errorOf, warnOfLostExpiry } from "./conditions.ts";
 import { checkDelayed } from "./delay-checks.ts";
+import { lineTypes } from "./line-types.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.ts";
 import { type Head, linesOf, messageOf, publishCommandOf, sizeLimitText } from "./publish-command.ts";
@@ -44,11 +45,6 @@ import { type RequestTarget, requestTargetOf } from "./request-target.ts";
 import { isSeparate, publishSeparately } from "./separate-records.ts";
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
-/**
- * The content type given to each message of an NDJSON batch: none. Labelling them `application/json` would
- * require checking that every line is valid JSON, which makes publishing 50% more expensive.
- */
-const LINE_TYPE = "";
 /**
  * The made-up content type that marks a request to `POST /topics/:topic/records` internally. It contains a
  * line feed, so no real `Content-Type` can equal it.
@@ -379,12 +375,13 @@ export class PublishRoute {
         "batch_too_large",
         `each line is stored with the properties in the headers, and a batch has at most ${limits.batchPropertiesBytesMax} bytes of them; send several`,
       );
+    const typeOf = lineTypes(contentType);
     return lines.map((line, nth) => {
       try {
         const content =
           contentType === RECORDS_TYPE
             ? contentOfRecord(line)
-            : { payload: line, contentType: LINE_TYPE, properties };
+            : { payload: line, contentType: typeOf(nth), properties };
         if (content.payload.length <= payloadBytesMax) return messageOf(this.#context, head, content);
         throw new JangadaError("payload_too_large", sizeLimitText(false, payloadBytesMax));
       } catch (error) {

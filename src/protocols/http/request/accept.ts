@@ -1,4 +1,4 @@
-/** Content negotiation by the `Accept` header (RFC 9110, 12.5.1). */
+/** Content negotiation by the headers `Accept` and `Accept-Encoding` (RFC 9110, 12.5). */
 
 interface MediaRange {
   readonly type: string;
@@ -44,4 +44,12 @@ export function preferredType<Offer extends string>(
     }
   }
   return best;
+}
+
+/** Returns the offered coding that `Accept-Encoding` prefers, or `null` if it names none. On a tie, the earliest wins. */
+export function preferredCoding<Offer extends string>(
+  accepted: string | undefined,
+  offers: readonly [Offer, ...Offer[]],
+): Offer | null {
+  return accepted?.trim() ? preferredType(accepted, offers) : null;
 }

@@ -13,9 +13,8 @@ import { awaitConsistency, caughtUp, consistency, positionHeader } from "../cons
 import { type HttpContext, identityOf } from "../context.ts";
 import { findPage } from "../history/find-page.ts";
 import type { HistorySource } from "../history/source.ts";
-import { envelopeSchema } from "../message/envelope.ts";
 import { presenceUserQuery } from "../message/presence-user.ts";
-import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.ts";
+import { cursorOfKey, keyOfCursor, pageQuery } from "../request/query.ts";
 import { filtersOf } from "../stream/stream-plan.ts";
 import {
   acceptedType,
@@ -26,6 +25,7 @@ import {
   pageText,
   parseHistoryRequest,
   respondWithPage,
+  retainedPageSchema,
 } from "./history-page.ts";
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.ts";
 
@@ -153,6 +153,7 @@ const BOTH_ROUTES = {
   // Require only that the client may use this node. Read permissions are enforced by the handlers, which
   // narrow the requested topic filters to what the client may read.
   requires: "admission",
+  isCompressed: true,
   before: (request: IncomingMessage) => void acceptedType(request),
 } as const;
 
@@ -188,9 +189,7 @@ export const filterRoutes: readonly Route[] = [
       ...historyResponse,
       body: {
         ...historyResponse.body,
-        [JSON_TYPE]: z
-          .object({ messages: z.array(envelopeSchema), next: nextCursor })
-          .meta({ id: "RetainedPage" }),
+        [JSON_TYPE]: retainedPageSchema,
       },
     },
     errors: ERRORS,

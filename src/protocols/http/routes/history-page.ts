@@ -23,7 +23,7 @@ import { envelopeJson, envelopeSchema, eventId } from "../message/envelope.ts";
 import { gapLine } from "../message/ndjson.ts";
 import { presenceUserField } from "../message/presence-user.ts";
 import { preferredType } from "../request/accept.ts";
-import { Query, type ValuesOf } from "../request/query.ts";
+import { nextCursor, Query, type ValuesOf } from "../request/query.ts";
 import { parseReplayQuery, replayQuery } from "../request/replay.ts";
 import { JSON_GROWTH, ResponseText } from "../response-text.ts";
 import { NDJSON_TYPE } from "../stream/stream-formats.ts";
@@ -49,7 +49,7 @@ interface HistoryPage {
    * It is present only if this request used `?before=`.
    */
   readonly previous?: { readonly id: string; readonly link: string } | null;
-  readonly linkTo: (next: string) => string;
+  readonly linkTo: ((next: string) => string) | null;
   /**
    * Tells the client that messages between these two event ids are missing, because retention deleted them or
    * a restore from backup lost them. It is `null` if none are missing, or if the request has no `?after=`.
@@ -72,6 +72,10 @@ const historyPageSchema = z
     gap: z.object({ after: eventId, resumedAt: eventId }).meta({ id: "Gap" }).optional(),
   })
   .meta({ id: "HistoryPage" });
+
+export const retainedPageSchema = z
+  .object({ messages: z.array(envelopeSchema), next: nextCursor })
+  .meta({ id: "RetainedPage" });
 
 /** Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. */
 export function pageText(
@@ -100,7 +104,7 @@ export function pageText(
   }
   const ids = { next, previous: previous === null ? null : previous?.id, gap: gap ?? undefined };
   if (!isLines) text.add(`],${JSON.stringify(ids).slice(1)}`);
-  const links = next === null ? [] : [`<${page.linkTo(next)}>; rel="next"`];
+  const links = next === null || page.linkTo === null ? [] : [`<${page.linkTo(next)}>; rel="next"`];
   if (previous) links.push(`<${previous.link}>; rel="prev"`);
   if (links.length > 0) reply.header("Link", links.join(", "));
   reply.type(`${type}; charset=utf-8`);

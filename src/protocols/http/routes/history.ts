@@ -59,6 +59,7 @@ export const historyRoutes: readonly Route[] = [
     tag: "messages",
     summary: "Reads a topic's message history, oldest first",
     requires: "read",
+    isCompressed: true,
     params: topicParams,
     query: historyQuery,
     response: historyResponse,

@@ -84,6 +84,8 @@ export interface RouteContext extends HttpContext {
    */
   readonly seriesTurns: RequestQueue;
   readonly seriesCache: SeriesCache;
+  /** The queue that limits how many lists of a watch's values are built at once. */
+  readonly watchLists: RequestQueue;
   /** Returns the text of /openapi.json. */
   readonly openApi: () => string;
 }
@@ -130,6 +132,8 @@ export interface Operation {
   readonly isServedByEdges?: boolean;
   /** Whether clients can write much through this route, so that it waits for its turn on a busy node. */
   readonly takesTurns?: boolean;
+  /** Whether the route's lists of messages are compressed for clients that accept it. */
+  readonly isCompressed?: boolean;
   readonly params?: ParameterSchemas;
   readonly query?: ParameterSchemas;
   /**

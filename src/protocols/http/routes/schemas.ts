@@ -4,11 +4,12 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { PlannedChange } from "../../../services/schemas/conflicts.ts";
 import { SchemaTrial, STORED_KINDS } from "../../../services/schemas/trial.ts";
 import { compileNew, newCompiler } from "../../../services/schemas/validators.ts";
-import { assertWaitingMatch } from "../../../services/schemas/waiting-messages.ts";
+import { STRICT_SCHEMAS_SINCE } from "../../../state-machine/cluster-version.ts";
 import type { ChangeSchemasCommand } from "../../../state-machine/schemas/commands.ts";
-import type { Refusal } from "../../../state-machine/schemas/schemas.ts";
+import { isSameSchema, type Refusal } from "../../../state-machine/schemas/schemas.ts";
 import { awaitConsistency, consistency } from "../consistency.ts";
 import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.ts";
 import { timestamp } from "../message/envelope.ts";
@@ -24,18 +25,18 @@ const force = z
   .boolean()
   .default(false)
   .describe(
-    "Makes the change even if waiting delayed messages or schedules do not match. They are still published.",
+    "Makes the change even if retained values become invalid, or waiting delayed messages or schedules do not match. None is removed.",
   );
 
 const jsonSchema = z
   .unknown()
   .refine((value) => value !== undefined, "a JSON Schema is missing")
-  .describe("A JSON Schema of draft 2020-12, or of the draft that its `$schema` names: 2019-09 or 7.")
+  .describe("A JSON Schema of draft 2020-12, or of the draft that its `$schema` names: 2019-09, 7, 6 or 4.")
   .meta({ id: "JsonSchema" });
 
 const warnings = z
   .array(z.string())
-  .describe("The parts of a schema that have no effect, such as a misspelt keyword.");
+  .describe("The parts of a schema that have no effect, such as an unknown keyword.");
 
 const refusalSchema = z
   .object({
@@ -108,14 +109,21 @@ interface ChangeCall {
   readonly query: { readonly force: boolean };
 }
 
-/** Call this after a read barrier, so that it sees the delayed messages that were accepted before the request. */
+/** Call this after a read barrier, so that it sees the messages that were accepted before the request. */
 async function change(
   context: HttpContext,
   { request, query }: ChangeCall,
   command: ChangeSchemasCommand,
 ): Promise<void> {
-  if (!query.force) await assertWaitingMatch(context.broker.state, command);
+  const permissions = await requestPermissionsOf(context, request);
+  const mayRead = (topic: string): boolean => permissions().mayRead(topic);
+  if (!query.force) await new PlannedChange(context.broker, command, mayRead).assertNoConflict();
   await submitAsAdmin(context, request, command);
+}
+
+/** Call this after a read barrier too, so that it knows the cluster version. */
+function setsStrictSchemas({ broker }: HttpContext): boolean {
+  return broker.state.clusterVersion >= STRICT_SCHEMAS_SINCE;
 }
 
 async function setSchemas(
@@ -124,15 +132,17 @@ async function setSchemas(
   given: readonly { readonly filter: string; readonly schema: unknown }[],
 ): Promise<Json<typeof changeSchema>> {
   const set = given.map(({ filter, schema }) => ({ filter, text: JSON.stringify(schema) }));
+  await context.cluster.readBarrier();
+  const isStrict = setsStrictSchemas(context);
   const compiler = newCompiler();
   const warnings: string[] = [];
   await systemScheduler.each(set, (schema) => {
-    warnings.push(...compileNew(compiler, schema).warnings.map((warning) => `${schema.filter}: ${warning}`));
+    for (const warning of compileNew(compiler, { ...schema, isStrict }).warnings)
+      warnings.push(`${schema.filter}: ${warning}`);
   });
-  await context.cluster.readBarrier();
   const { schemas } = context.broker.state;
   const changed = set
-    .filter(({ filter, text }) => schemas.get(filter)?.text !== text)
+    .filter(({ filter, text }) => !isSameSchema(schemas.get(filter), { text, isStrict }))
     .map(({ filter }) => filter);
   context.audit.note(
     call.request,
@@ -270,8 +280,9 @@ export const schemaRoutes: readonly Route[] = [
     errors: ["invalid_filter", "invalid_schema", "invalid_cursor", "no_leader", "not_ready"],
     async handle({ query: { filter, from }, body, request }, context) {
       const { broker, cluster } = context;
-      const { validate, warnings } = compileNew(newCompiler(), { filter, text: JSON.stringify(body) });
       await cluster.readBarrier();
+      const schema = { filter, text: JSON.stringify(body), isStrict: setsStrictSchemas(context) };
+      const { validate, warnings } = compileNew(newCompiler(), schema);
       const permissions = await requestPermissionsOf(context, request);
       const trial = new SchemaTrial(broker, filter, validate, (topic) => permissions().mayRead(topic));
       if (from === undefined) await trial.checkWaiting();

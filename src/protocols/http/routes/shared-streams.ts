@@ -84,7 +84,7 @@ async function openPart(
     // A named or raw event could be mistaken for the event that separates the streams.
     const refused = new Query(url)
       .names()
-      .find((name) => ["event", "format", "topic", "ticket"].includes(name));
+      .find((name) => ["event", "format", "topic", "ticket", "list"].includes(name));
     if (refused !== undefined) throw invalid(`a stream of POST /streams cannot have ?${refused}=`);
     const empty = await openStream(context, {
       response,

@@ -6,6 +6,7 @@ import { JangadaError } from "../../../base/errors.ts";
 import { isDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.ts";
 import type { PresenceRequest } from "../../../services/presences.ts";
 import { hasRates, type UserAccount } from "../../../services/security/usage.ts";
+import { isVisible } from "../../../services/watches/watch-scope.ts";
 import type { FilterSet } from "../../../topics/filter-set.ts";
 import { findReplayStart } from "../../replay-rules.ts";
 import { assertMet } from "../access/requirement.ts";
@@ -17,11 +18,13 @@ import {
   withStreamQuota,
 } from "../access/stream-permissions.ts";
 import { hiddenBeforeMsOf } from "../access/ticket-scope.ts";
+import { codingFor } from "../compression.ts";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.ts";
 import type { HttpContext } from "../context.ts";
 import { marksOf } from "../message/marks.ts";
 import { type CorsHeaders, exposing } from "../request/origins.ts";
 import { isTicketAddress } from "../request/ticket-address.ts";
+import { jsonBytesOf } from "../response-text.ts";
 import { withEndToCome } from "../stream/cursor.ts";
 import { findFilterStarts, type StreamFilter } from "../stream/filter-starts.ts";
 import { isHidden, pastHidden } from "../stream/hidden-history.ts";
@@ -35,6 +38,7 @@ import {
 } from "../stream/stream-plan.ts";
 import { StreamPresence } from "../stream/stream-presence.ts";
 import { streamHeaders } from "../stream/streams.ts";
+import { awaitReach, watchScopeOf } from "../stream/watch-plan.ts";
 import type { RouteContext } from "./route.ts";
 import { topicNamed } from "./topics.ts";
 
@@ -105,7 +109,7 @@ function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders
  * client may read. Throws if a filter covers no such topic. Also throws if the client asks to announce its
  * online status on a topic (`presence`) to which it may not publish.
  */
-function permitted(
+export function permitted(
   { gate }: HttpContext,
   identity: Identity,
   { filters, format, presence, waitsForAccess }: StreamPlan,
@@ -173,22 +177,39 @@ async function withStarts(
 }
 
 /** Parses a request. A watch that cannot resume starts with all values, which is always right. */
-async function planOf(context: RouteContext, call: StreamCall, subject: StreamSubject): Promise<StreamPlan> {
+export async function planOf(
+  context: RouteContext,
+  call: Pick<StreamCall, "headers" | "response" | "warn">,
+  subject: StreamSubject,
+): Promise<StreamPlan> {
   const request = { headers: call.headers, hiddenBeforeMs: hiddenBeforeMsOf(call.response.req) };
   const parse = (asked: StreamSubject): StreamPlan =>
     streamPlanOf(context, context.streamFormats, request, asked, call.warn);
-  try {
-    return await caughtUp(context, () => parse(subject));
-  } catch (error) {
+  const id = subject.query.flag("watch") ? subject.query.one("reach") : undefined;
+  const reach = id === undefined ? undefined : await awaitReach(context, id);
+  const plan = await caughtUp(context, () => parse(subject)).catch((error: unknown) => {
     if (!(error instanceof JangadaError && error.code === "invalid_cursor" && subject.query.flag("watch")))
       throw error;
     return parse({ ...subject, resume: undefined });
-  }
+  });
+  return reach === undefined || plan.watch === null ? plan : { ...plan, watch: { ...plan.watch, reach } };
+}
+
+/** The size of a watch's first values above which a list is worth two further requests. */
+const LISTED_BYTES_MIN = 32 * 1024;
+
+function isLarge(context: HttpContext, plan: StreamPlan, readable: FilterSet): boolean {
+  const scope = watchScopeOf(context, plan, readable);
+  let bytes = 0;
+  return context.broker.messages.retained(readable).some((message) => {
+    if (isVisible(scope, message)) bytes += jsonBytesOf(1, message.payload.length);
+    return bytes > LISTED_BYTES_MIN;
+  });
 }
 
 /**
- * Opens a stream. A HEAD request and a finished `?until=end` stream get none, so for them it returns the response that
- * the caller must send. Nothing has been sent if it throws.
+ * Opens a stream. A HEAD request, a finished `?until=end` stream and a watch that should list its values first get
+ * none, so for them it returns the response that the caller must send. Nothing has been sent if it throws.
  */
 export async function openStream(
   context: RouteContext,
@@ -207,7 +228,10 @@ export async function openStream(
   if (subject.presence !== null && !isTicketAddress(request) && context.cors.isForeignPage(request.headers))
     throw new JangadaError("forbidden", NO_FOREIGN_PRESENCE);
   const plan = await planOf(context, call, subject);
+  const prefersList =
+    plan.watch?.after === null && subject.query.flag("preferList") && codingFor(request) !== null;
   const needsLookup =
+    prefersList ||
     plan.end !== null ||
     plan.history !== null ||
     plan.hiddenBeforeMs !== 0 ||
@@ -229,7 +253,8 @@ export async function openStream(
   }));
   // Respond to a finished stream with 204, the only status after which a browser neither reconnects nor logs
   // an error (WHATWG HTML, 9.2.3). Set `no-store`, because a 204 is cacheable.
-  if (plan.end !== null && (await hasEnded(context, plan, readable)))
+  const isEnded = plan.end !== null && (await hasEnded(context, plan, readable));
+  if (isEnded || (prefersList && isLarge(context, plan, readable)))
     return { status: 204, headers: { "Cache-Control": "no-store" } };
   if (request.method === "HEAD")
     return { status: 200, headers: { ...positionHeader(context), ...streamHeaders(plan.format, identity) } };
@@ -275,15 +300,15 @@ function start(
 /**
  * Counts the message that announces a stream's client as online (`?presence=`) against the user's publish
  * rate limit. Nothing is counted if the client is already shown as online, as with a second tab or a
- * reconnect. Above the rate it goes to the overdraft, because a limit on publishes must not refuse a
+ * reconnect, unless it replaces its `info`. Above the rate it goes to the overdraft, because a limit on publishes must not refuse a
  * subscription. Throws `rate_limited` only if a flood of presences has used that up.
  */
 function chargeArrival(
   { broker }: HttpContext,
   account: UserAccount,
-  { topic, info }: PresenceRequest,
+  { topic, info, replacesInfo }: PresenceRequest,
 ): void {
-  if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
+  if (!hasRates(account.limits) || (!replacesInfo && broker.messages.retained(topic).length > 0)) return;
   const bytes = Buffer.byteLength(info ?? "");
   if (account.waitMs === 0) account.publish(1, bytes);
   else if (account.overdraw(topic, [bytes]) === 0) {

@@ -15,9 +15,12 @@ import { topicParams } from "../request/topic-path.ts";
 import { type StreamFilter, streamFilterSchema } from "../stream/filter-starts.ts";
 import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.ts";
 import { SCOPE_HEADER } from "../stream/streams.ts";
+import { watchQuery } from "../stream/watch-plan.ts";
+import { JSON_TYPE, retainedPageSchema } from "./history-page.ts";
 import type { Route, RouteContext } from "./route.ts";
 import { openSharedStreams, sharedBody } from "./shared-streams.ts";
 import { APPLIED_HEADER, assertReadable, openStream } from "./stream-opening.ts";
+import { listValues } from "./watch-list.ts";
 
 const streamBody = z
   .strictObject({
@@ -40,16 +43,20 @@ async function open(
   reply: FastifyReply,
   context: RouteContext,
   isSingle: boolean,
-): Promise<FastifyReply> {
+): Promise<FastifyReply | string | Buffer> {
   assertReadable(context);
   const response = reply.raw;
-  const empty = await openStream(context, {
+  const call = {
     response,
     url: request.raw.url ?? "",
-    headers: request.headers,
     isSingle,
     entries: request.method === "POST" ? postedFilters(request, context) : undefined,
     warn: context.warnings.to(response),
+  };
+  if (call.url.includes("list") && new Query(call.url).flag("list")) return listValues(context, reply, call);
+  const empty = await openStream(context, {
+    ...call,
+    headers: request.headers,
     connections: 1,
     output: () => context.streams.outputOf(response),
   });
@@ -141,18 +148,7 @@ const streamQuery = {
       "Sends the matching retained messages first, without event ids of their own. After a reconnect with Last-Event-ID, they are sent only if the connection was lost while they were being delivered.",
     ),
   retain: flagAlias("retained"),
-  watch: z
-    .boolean()
-    .optional()
-    .describe(
-      "Sends the matching retained messages and their changes, instead of published messages. `event: reset` removes all values, a message sets one, and `event: removed` removes one. The values are complete at each `event: ready`.",
-    ),
-  resume: z
-    .string()
-    .optional()
-    .describe(
-      "With `watch`, the `id` of the last `ready` event. Unless the stream begins with `reset`, it omits older values and removals, and its first `ready` has a `checksum` that the client must verify.",
-    ),
+  ...watchQuery,
   ...publisherQuery,
   waitForAccess: z
     .boolean()
@@ -168,6 +164,10 @@ const streamQuery = {
       "A presence topic. It has the retained message `{user, since, info}` while this stream, or another connection with the same presence, is open. Requires permission to write the topic.",
     ),
   info: z.string().optional().describe("The `info` field of the `presence` message: text of up to 1 KiB."),
+  replaceInfo: z
+    .boolean()
+    .optional()
+    .describe("Shows this `info` even while another connection holds the presence with its own."),
   grace: z
     .string()
     .optional()
@@ -180,13 +180,14 @@ const ALL_ROUTES = {
   method: "GET",
   tag: "streams",
   requires: "admission",
+  isCompressed: true,
   headers: { "Last-Event-ID": z.string().optional().describe("Starts after this event id.") },
   responses: [
     {
       status: 200,
       description:
         "A stream of events that lasts until either side closes the connection. `event: gap` reports removed history, `event: deleted` a deleted topic, and `event: end` that the final message was sent. `event: binary` carries a base64 payload. `event: position` has no data, and gives an `EventSource` its resume position. Line endings in a raw payload arrive as LF; the JSON envelope preserves every byte.",
-      body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string() },
+      body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string(), [JSON_TYPE]: retainedPageSchema },
       headers: {
         [APPLIED_HEADER]: z
           .string()
@@ -206,7 +207,11 @@ const ALL_ROUTES = {
           ),
       },
     },
-    { status: 204, description: "With `until=end`, the client has already received the final message." },
+    {
+      status: 204,
+      description:
+        "With `until=end`, the client has already received the final message. With `preferList`, it should list the values.",
+    },
   ],
   errors: [
     "invalid_topic",

@@ -17,6 +17,7 @@ import { givenBounds } from "../../../base/runtime/given-memory.ts";
 import { workOf } from "../../../replica/scheduling/work.ts";
 import { SeriesCache } from "../../../store/series/cache.ts";
 import { alarmRoutes } from "../alarms/alarms.ts";
+import { Compression } from "../compression.ts";
 import { FORWARDED_REQUESTS, type HttpContext, identityOf, isReading, originProblem } from "../context.ts";
 import { HistoryReads } from "../history/history-reads.ts";
 import { TimeIndex } from "../history/time-index.ts";
@@ -306,6 +307,7 @@ const JSON_WORK = 4;
 
 function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTable {
   const routes = new RouteTable();
+  const compression = new Compression();
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("*", (request, _payload, done) => readBody(context, request, done));
   app.addHook("onRoute", ({ method, url }) => {
@@ -326,8 +328,12 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     const sent = typeof payload === "string" ? new ResponseText().add(payload).whole() : payload;
     context.bodies.release(request.raw);
     const refused = checkResponseBudget(context, reply, sent);
-    if (refused === undefined) done(null, sent);
-    else done(refused);
+    const isList = request.routeOptions.config.operation?.isCompressed && reply.statusCode === 200;
+    if (refused !== undefined) done(refused);
+    else if (isList && (typeof sent === "string" || Buffer.isBuffer(sent))) {
+      const user = context.guard.knownIdentity(request.raw)?.user ?? "";
+      compression.encoded(reply, user, sent).then((body) => done(null, body), done);
+    } else done(null, sent);
   });
   app.addHook("preValidation", async ({ body, raw, routeOptions }) => {
     if (routeOptions.config.operation?.takesTurns && Buffer.isBuffer(body) && context.writeTurns.isBusy)
@@ -426,6 +432,7 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       pauseRatio: 0,
       ofOneUser: limits.httpReadsAtOnce,
     }),
+    watchLists: new RequestQueue(clock, limits.httpReadsAtOnce),
     // Build the OpenAPI document on first use, so that it does not slow down startup.
     openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };

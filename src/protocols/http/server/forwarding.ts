@@ -60,7 +60,7 @@ const USING_SUMMARIES: ReadonlySet<string> = new Set(["series", "seriesList"]);
  * the connection, the body encoding or the calling web page, which the forwarding node has already handled.
  */
 const NOT_FORWARDED =
-  /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|host|origin|cookie|sec-.*)$/;
+  /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|accept-encoding|host|origin|cookie|sec-.*)$/;
 const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|access-control-.*)$/;
 
 /**

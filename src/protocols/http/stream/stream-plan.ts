@@ -35,6 +35,7 @@ import {
   type StreamStyle,
   sseClientKindOf,
 } from "./stream-formats.ts";
+import { type WatchPlan, watchPlanOf } from "./watch-plan.ts";
 
 /**
  * The parts of an event stream request that need permissions: the topic filters that it reads, and the
@@ -108,11 +109,8 @@ export interface StreamPlan {
    * - "none": they were not requested, or the client received them before reconnecting.
    */
   readonly retained: "none" | "older" | "all";
-  /**
-   * Set for `?watch=true`, which sends the retained messages and their changes instead of published messages. `after`
-   * is the position of the state that the client already has, or `null`.
-   */
-  readonly watch: { readonly after: number | null } | null;
+  /** Set for `?watch=true`. */
+  readonly watch: WatchPlan | null;
 }
 
 const NO_SHARED_SUBSCRIPTIONS =
@@ -198,7 +196,9 @@ function queryCursor(query: Query): string | undefined {
 function presenceIn(query: Query): PresenceRequest | null {
   const presence = query.one("presence");
   if (presence === undefined) return null;
-  return presenceOf({ presence, info: query.one("info"), grace: query.one("grace") }, (name) => `?${name}=`);
+  const texts = { presence, info: query.one("info"), grace: query.one("grace") };
+  const request = presenceOf(texts, (name) => `?${name}=`);
+  return request !== null && query.flag("replaceInfo") ? { ...request, replacesInfo: true } : request;
 }
 
 /**
@@ -249,25 +249,8 @@ export function streamPlanOf(
     isStartFound: false,
     lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
     retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
-    watch: isWatch ? watchOf(context, query, style, resume) : null,
+    watch: watchPlanOf(context, query, style, resume),
   };
-}
-
-/** Throws `invalid_cursor` if `?resume=` names no state of this cluster. */
-function watchOf(
-  { broker }: Pick<HttpContext, "broker">,
-  query: Query,
-  style: StreamStyle,
-  id: string | undefined,
-): StreamPlan["watch"] {
-  const other = ["from", "last", "since", "until", "event"].find((name) => query.one(name) !== undefined);
-  if (other !== undefined || style.body === "raw")
-    throw invalid(
-      `?watch= sends the current values as JSON records, so it cannot have ?${other ?? "format"}=`,
-    );
-  if (id === undefined) return { after: null };
-  const after = broker.positionOf(id);
-  return { after: isLost(id, after) ? null : after };
 }
 
 function retainedFor(cursor: Cursor | undefined, isReconnect: boolean): StreamPlan["retained"] {

@@ -33,9 +33,10 @@ export class StreamPresence {
       this.#isRevoked = true;
       this.onRevoked();
     };
-    this.#hold = presences.hold({ ...request, identity, clientId: "", ended });
+    const held = { ...request, identity, clientId: "", ended };
+    this.#hold = presences.hold(held);
     this.#holdForRenewal = () =>
-      presences.hold({ ...request, graceMs: limits.renewalGraceMs, identity, clientId: "", ended });
+      presences.hold({ ...held, graceMs: limits.renewalGraceMs, replacesInfo: false });
   }
 
   /**

@@ -40,6 +40,7 @@ import type { StreamFormat } from "./stream-formats.ts";
 import { ResponseOutput, type StreamHeaders, type StreamOutput } from "./stream-output.ts";
 import type { StreamPlan } from "./stream-plan.ts";
 import type { StreamPresence } from "./stream-presence.ts";
+import { watchScopeOf } from "./watch-plan.ts";
 
 const REVOKED: DisconnectReason = {
   code: "not_authorized",
@@ -195,10 +196,7 @@ export class EventStreams {
   #subscribe(sink: EventStream, plan: StreamPlan, after: number | null): Omit<Subscription, "follow"> {
     const { filters } = sink;
     const { latestMs, starts, watch } = plan;
-    if (watch !== null) {
-      const scope = { filters, sinceMs: this.#sinceMsOf(plan), intervalMs: latestMs ?? 0 };
-      return this.#watches.open(sink, scope, watch.after);
-    }
+    if (watch !== null) return this.#watches.open(sink, watchScopeOf(this.#context, plan, filters), watch);
     // Latest-value delivery does not scan the history, so a timeline would save it nothing.
     const timeline = latestMs === undefined ? starts?.timeline(filters) : undefined;
     return this.#context.broker.subscribe({

@@ -30,6 +30,8 @@ function encode(
   ].join("");
   const { bare, messages } = format.retained(values);
   const after =
-    end === null ? "" : format.notice("ready", { id: eventId(end.position), checksum: end.checksum });
+    end === null
+      ? ""
+      : format.notice("ready", { id: eventId(end.position), checksum: end.checksum, ...end.reach });
   return { ...chunkOfParts([Buffer.from(before), bare, Buffer.from(after)]), messages };
 }

@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/limits/limits.ts";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.ts";
+import { STRICT_SCHEMAS_SINCE } from "../../cluster-version.ts";
 import { type CommandResult, DONE, type Failed, UPGRADE_PENDING } from "../../effects.ts";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.ts";
 import { SCHEMAS_SINCE } from "../../replay-rules.ts";
@@ -69,6 +70,7 @@ function applyChange(state: State, { set, remove }: ChangeSchemasCommand): Comma
   }
   if (filters.size > limits.schemasMax) return { kind: "failed", code: "too_many_schemas" };
   for (const filter of remove) schemas.remove(filter);
-  for (const schema of set) schemas.set(schema, () => state.takeSource());
+  const isStrict = state.clusterVersion >= STRICT_SCHEMAS_SINCE;
+  for (const schema of set) schemas.set({ ...schema, isStrict }, () => state.takeSource());
   return DONE;
 }
