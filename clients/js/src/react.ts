@@ -117,7 +117,11 @@ export function useMessages<
     reached: _,
     ...live
   } = useLoop<Message, readonly Message[]>(client, filters, options, {
-    open: (subscribed, own) => (client as Jangada).subscribe(subscribed, { ...own, onMessage: undefined } as SubscribeOptions) as AsyncIterable<Message>,
+    open: (subscribed, own) =>
+      (client as Jangada).subscribe(subscribed, {
+        ...own,
+        onMessage: undefined,
+      } as SubscribeOptions) as AsyncIterable<Message>,
     initial: NONE,
     isWatch: false,
     defaults: { onGap: defaultOnGap(options) },

@@ -42,6 +42,8 @@ const ENFORCED_FORMATS = [
   ...["date-time", "date", "time", "duration", "email", "hostname"],
   ...["ipv4", "ipv6", "uri", "uri-reference", "uuid"],
 ] as const;
+/** A time of day often has no offset. */
+const FORMATS = { ...fullFormats, time: fullFormats["iso-time"] };
 /** The keywords that refuse a value for its type, or that only pass on such a refusal. */
 const OF_TYPES = ["type", "enum", "const", "anyOf", "oneOf"];
 
@@ -127,7 +129,7 @@ export class Compiler {
       code: { regExp: linearPatterns(isStrict), optimize: false },
       logger: { log: warn, warn, error: warn },
     });
-    if (isStrict) for (const name of ENFORCED_FORMATS) ajv.addFormat(name, fullFormats[name]);
+    if (isStrict) for (const name of ENFORCED_FORMATS) ajv.addFormat(name, FORMATS[name]);
     correctKeywords(ajv, (keyword) => this.#used.add(keyword));
     countSteps(ajv);
     return ajv;

@@ -36,13 +36,14 @@ const pageScript = (url: string): string => `
   const client = new Jangada("${url}", { topics: defineTopics({ "boards/+/cards/+": schema }) });
   const MOVED = ${JSON.stringify(MOVED)};
   const seen = (window.seen = { moves: 0, pending: 0, faults: [], columns: {}, live: 0, liveMs: 0 });
+  const asked = {};
 
   function Board() {
     const { values, status, reached } = useRetained("boards/7/cards/+", { client, where: query.get("where") ?? undefined });
     const [moved, showMoved] = useOptimistic({}, (all, [topic, column]) => ({ ...all, [topic]: column }));
     const columnOf = (topic) => moved[topic] ?? values.get(topic)?.[user];
     window.move = (topic) => {
-      const column = columnOf(topic) + 1;
+      const column = (asked[topic] = (asked[topic] ?? columnOf(topic)) + 1);
       seen.pending += 1;
       startTransition(async () => {
         showMoved([topic, column]);
@@ -88,7 +89,8 @@ async function startMeter(port: number) {
     near.pipe(far).pipe(near);
     far.on("data", ({ length }) => (counts.bytes += length));
     near.on("data", (bytes) => (counts.logins += Number(bytes.includes("GET /login"))));
-    for (const end of [near, far]) end.on("error", () => undefined).on("close", () => [near, far].map((it) => it.destroy()));
+    for (const end of [near, far])
+      end.on("error", () => undefined).on("close", () => [near, far].map((it) => it.destroy()));
   });
   const endpoint = await listening(server);
   onTestFinished(endpoint.close);
@@ -107,9 +109,11 @@ async function fill(backEnd: Jangada): Promise<void> {
 }
 
 describe.each(["chromium", "firefox"] as const)("in %s", (engine) => {
-  it("no card jumps back and no field is lost, and a page loads little", { timeout: 400_000 }, async ({ annotate }) => {
+  it("no card jumps back and no field is lost, and a page loads little", { timeout: 400_000 }, async ({
+    annotate,
+  }) => {
     const [dataDir, port] = [temporaryDirectory("board"), await freePort()];
-    const start = () => startServer({ dataDir, flags: ["--http-port", String(port), "--cors-origins", "*"] });
+    const start = () => startServer({ dataDir, httpPort: port, flags: ["--cors-origins", "*"] });
     let node = await start();
     onTestFinished(() => node.child.stop("SIGKILL").then(() => removeDirectory(dataDir)));
     const backEnd = new Jangada(`http://127.0.0.1:${port}`);
@@ -130,12 +134,16 @@ describe.each(["chromium", "firefox"] as const)("in %s", (engine) => {
     const browser = await startBrowser(engine);
     onTestFinished(() => browser.close(), SOON.timeout);
     // Each user has another origin, so that their tabs share nothing.
-    const pageOf = (user: string, more = "") => `http://${user === "ana" ? "127.0.0.1" : "localhost"}:${site.port}/?user=${user}${more}`;
-    const isLive = (tab: typeof ana, size = CARDS) => expect.poll(() => tab.text("p"), SOON).toBe(`live ${size}`);
+    const pageOf = (user: string, more = "") =>
+      `http://${user === "ana" ? "127.0.0.1" : "localhost"}:${site.port}/?user=${user}${more}`;
+    const isLive = (tab: typeof ana, size = CARDS) =>
+      expect.poll(() => tab.text("p"), SOON).toBe(`live ${size}`);
 
     const ana = await browser.open(pageOf("ana", "&hooks=1000"));
     await expect.poll(() => ana.run("seen.live"), SOON).toBe(1_000);
-    await annotate(`1,000 hooks were live after ${await ana.run("seen.liveMs")} ms and ${counts.logins} logins`);
+    await annotate(
+      `1,000 hooks were live after ${await ana.run("seen.liveMs")} ms and ${counts.logins} logins`,
+    );
     expect(counts.logins).toBeLessThan(60);
     const bytesFor = async (more: string, size: number): Promise<number> => {
       await ana.goto("about:blank");
@@ -169,7 +177,9 @@ describe.each(["chromium", "firefox"] as const)("in %s", (engine) => {
     node = await start();
     await movesOn();
 
-    await backEnd.schemas.apply(defineTopics({ "boards/+/cards/+": card.extend({ due: z.string().optional() }) }));
+    await backEnd.schemas.apply(
+      defineTopics({ "boards/+/cards/+": card.extend({ due: z.string().optional() }) }),
+    );
     await stop(rui);
     await rui.goto(pageOf("rui", "&new"));
     await isLive(rui).then(() => rui.run("keepMoving()"));
@@ -180,8 +190,15 @@ describe.each(["chromium", "firefox"] as const)("in %s", (engine) => {
     await ana.run(`${JSON.stringify(MOVED)}.forEach((topic) => move(topic))`);
     await stop(ana);
 
-    const [ofAna, ofRui] = [await ana.run("seen.columns"), await rui.run("seen.columns")] as Record<string, number>[];
+    const [ofAna, ofRui] = [await ana.run("seen.columns"), await rui.run("seen.columns")] as Record<
+      string,
+      number
+    >[];
     for (const topic of MOVED)
-      expect((await backEnd.retained(topic))?.json()).toMatchObject({ ana: ofAna![topic], rui: ofRui![topic], due: "May" });
+      expect((await backEnd.retained(topic))?.json()).toMatchObject({
+        ana: ofAna![topic],
+        rui: ofRui![topic],
+        due: "May",
+      });
   });
 });

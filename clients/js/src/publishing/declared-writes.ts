@@ -50,7 +50,9 @@ export type AnyMessage = TransactionMessage<Schema> | TransactionMessage<undefin
  */
 export type Publishing<Declared extends TopicDeclaration, Messages extends readonly AnyMessage[]> = {
   readonly publish?: Messages;
-} & NoInfer<Messages extends Fitting<Declared, Messages> ? unknown : { readonly publish?: Fitting<Declared, Messages> }>;
+} & NoInfer<
+  Messages extends Fitting<Declared, Messages> ? unknown : { readonly publish?: Fitting<Declared, Messages> }
+>;
 
 type Fitting<Declared extends TopicDeclaration, Messages extends readonly AnyMessage[]> = {
   readonly [Nth in keyof Messages]: FittingMessage<Declared, Messages[Nth]>;
