@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 80cf5e81052266bd3eda17f535ffc627b84e2fd6ebcc1fb764ea415a18d88cea
+ * Hash of the schemas and these types: 0d0fc56e0ab6b4561154561961a0641dd73317fd4cbcfb7d01a1a8ce4602dbe5
  */
 export interface components {
     schemas: {
@@ -73,6 +73,54 @@ export interface components {
             readonly topic?: string;
             /** For `precondition_failed`, the current version of the retained message, or null if there is none. */
             readonly version?: string | null;
+        };
+        readonly RetainedPage: {
+            readonly messages: readonly components["schemas"]["Envelope"][];
+            /** The `cursor` value for the next page, or null on the last page. */
+            readonly next: string | null;
+        };
+        readonly Envelope: {
+            /** An opaque event id, which identifies a message's position across all topics. */
+            readonly id: string;
+            readonly topic: string;
+            /** The message's sequence number within its topic, contiguous from 0. */
+            readonly offset: number;
+            /** A Unix timestamp in milliseconds. */
+            readonly timestamp: number;
+            /** The payload as a string, if it is valid UTF-8. JSON payloads are not parsed. */
+            readonly payload?: string;
+            /** The payload in base64, if it is not valid UTF-8. */
+            readonly payloadBase64?: string;
+            readonly contentType?: string;
+            /** True if the publisher set the retain flag, and otherwise omitted. */
+            readonly retain?: boolean;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
+            /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
+            readonly presenceUser?: string;
+            /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
+            readonly expiresAt?: number;
+            /** The event name, set with `?event=` or the user property `jangada-event`. */
+            readonly event?: string;
+            /** True if the message marks the end of a stream, set with `?end=true` or the user property `jangada-end`. */
+            readonly end?: boolean;
+            /** The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat. */
+            readonly userProperties?: readonly (readonly [
+                string,
+                string
+            ])[];
+            readonly responseTopic?: string;
+            readonly correlationData?: string;
+        };
+        readonly Publisher: {
+            /** The authenticated user. Absent unless a logged-in client published. */
+            readonly user?: string;
+            /** The MQTT client id, which the client chose. Absent over HTTP. */
+            readonly clientId?: string;
+            /** The name of the bridge through which the message came in. */
+            readonly bridge?: string;
+            /** Present if the broker itself published the message. */
+            readonly broker?: true;
         };
         readonly StreamRequest: {
             /** Up to 1000 topic filters, each as text or with its own start. */
@@ -572,7 +620,7 @@ export interface components {
             /** Null if there was none, or if its topic is denied to the client. */
             readonly lastRefusal: components["schemas"]["SchemaRefusal"] | null;
         };
-        /** A JSON Schema of draft 2020-12, or of the draft that its `$schema` names: 2019-09 or 7. */
+        /** A JSON Schema of draft 2020-12, or of the draft that its `$schema` names: 2019-09, 7, 6 or 4. */
         readonly JsonSchema: unknown;
         readonly SchemaRefusal: {
             /** A Unix timestamp in milliseconds. */
@@ -588,7 +636,7 @@ export interface components {
         readonly SchemaChange: {
             /** The filters whose schemas are new or different. */
             readonly changed: readonly string[];
-            /** The parts of a schema that have no effect, such as a misspelt keyword. */
+            /** The parts of a schema that have no effect, such as an unknown keyword. */
             readonly warnings: readonly string[];
         };
         readonly NewSchemas: {
@@ -610,7 +658,7 @@ export interface components {
             }[];
             /** The `from` with which to check the rest of the history. Null at the end. */
             readonly next: string | null;
-            /** The parts of a schema that have no effect, such as a misspelt keyword. */
+            /** The parts of a schema that have no effect, such as an unknown keyword. */
             readonly warnings: readonly string[];
         };
         readonly Alarms: {
@@ -699,49 +747,6 @@ export interface components {
             /** The `before` value for the page of older messages. Present only if the request has `before`. Null on the oldest page, and when a range is read forwards. */
             readonly previous?: string | null;
             readonly gap?: components["schemas"]["Gap"];
-        };
-        readonly Envelope: {
-            /** An opaque event id, which identifies a message's position across all topics. */
-            readonly id: string;
-            readonly topic: string;
-            /** The message's sequence number within its topic, contiguous from 0. */
-            readonly offset: number;
-            /** A Unix timestamp in milliseconds. */
-            readonly timestamp: number;
-            /** The payload as a string, if it is valid UTF-8. JSON payloads are not parsed. */
-            readonly payload?: string;
-            /** The payload in base64, if it is not valid UTF-8. */
-            readonly payloadBase64?: string;
-            readonly contentType?: string;
-            /** True if the publisher set the retain flag, and otherwise omitted. */
-            readonly retain?: boolean;
-            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
-            readonly publisher?: components["schemas"]["Publisher"] | null;
-            /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
-            readonly presenceUser?: string;
-            /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
-            readonly expiresAt?: number;
-            /** The event name, set with `?event=` or the user property `jangada-event`. */
-            readonly event?: string;
-            /** True if the message marks the end of a stream, set with `?end=true` or the user property `jangada-end`. */
-            readonly end?: boolean;
-            /** The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat. */
-            readonly userProperties?: readonly (readonly [
-                string,
-                string
-            ])[];
-            readonly responseTopic?: string;
-            readonly correlationData?: string;
-        };
-        readonly Publisher: {
-            /** The authenticated user. Absent unless a logged-in client published. */
-            readonly user?: string;
-            /** The MQTT client id, which the client chose. Absent over HTTP. */
-            readonly clientId?: string;
-            /** The name of the bridge through which the message came in. */
-            readonly bridge?: string;
-            /** Present if the broker itself published the message. */
-            readonly broker?: true;
         };
         readonly Gap: {
             /** An opaque event id, which identifies a message's position across all topics. */
@@ -987,11 +992,6 @@ export interface components {
             readonly readings: number;
             /** The uncompressed size of the readings in bytes. */
             readonly bytes: number;
-        };
-        readonly RetainedPage: {
-            readonly messages: readonly components["schemas"]["Envelope"][];
-            /** The `cursor` value for the next page, or null on the last page. */
-            readonly next: string | null;
         };
         readonly DelayedPage: {
             readonly delayed: readonly components["schemas"]["DelayedMessage"][];
@@ -2698,6 +2698,9 @@ export type Delayed = components['schemas']['Delayed'];
 export type PublishedRecords = components['schemas']['PublishedRecords'];
 export type PublishedSeparately = components['schemas']['PublishedSeparately'];
 export type Problem = components['schemas']['Problem'];
+export type RetainedPage = components['schemas']['RetainedPage'];
+export type Envelope = components['schemas']['Envelope'];
+export type Publisher = components['schemas']['Publisher'];
 export type StreamRequest = components['schemas']['StreamRequest'];
 export type StreamFilter = components['schemas']['StreamFilter'];
 export type SharedStreamsRequest = components['schemas']['SharedStreamsRequest'];
@@ -2743,8 +2746,6 @@ export type AlarmRule = components['schemas']['AlarmRule'];
 export type AlarmMuting = components['schemas']['AlarmMuting'];
 export type ForgottenTopic = components['schemas']['ForgottenTopic'];
 export type HistoryPage = components['schemas']['HistoryPage'];
-export type Envelope = components['schemas']['Envelope'];
-export type Publisher = components['schemas']['Publisher'];
 export type Gap = components['schemas']['Gap'];
 export type MergePatch = components['schemas']['MergePatch'];
 export type Transaction = components['schemas']['Transaction'];
@@ -2766,7 +2767,6 @@ export type ImportResult = components['schemas']['ImportResult'];
 export type ImportedReadingPage = components['schemas']['ImportedReadingPage'];
 export type ImportedTopicPage = components['schemas']['ImportedTopicPage'];
 export type ImportedTopic = components['schemas']['ImportedTopic'];
-export type RetainedPage = components['schemas']['RetainedPage'];
 export type DelayedPage = components['schemas']['DelayedPage'];
 export type DelayedMessage = components['schemas']['DelayedMessage'];
 export type ClearedDelayed = components['schemas']['ClearedDelayed'];
