@@ -59,7 +59,8 @@ const pageScript = (url: string): string => `
     };
     useLayoutEffect(() => {
       for (const topic of user && values.size > 0 ? MOVED : []) {
-        if (!(columnOf(topic) >= (seen.columns[topic] ?? 0))) seen.faults.push(topic + " has jumped back");
+        if (!(columnOf(topic) >= (seen.columns[topic] ?? 0))) 
+          seen.faults.push([topic, "has jumped back from", seen.columns[topic], "to", moved[topic], values.get(topic)?.[user], status].join(" "));
         seen.columns[topic] = columnOf(topic);
       }
     });

@@ -66,17 +66,23 @@ it("a burst of 200 writers completes within 5 simulated seconds", async () => {
   expect(Math.max(...(await race(clients(200), 0)))).toBeLessThan(5_000);
 });
 
-it("one client's updates run in order, and a hung update delays the next by only a second", async () => {
+it("one client's updates run in order, and only a hung callback is overtaken, after a second", async () => {
   const pace = new ContentionBackoff();
-  const begun: [number, number][] = [];
-  const start = performance.now();
-  for (const [nth, ms] of [30, 3_600_000, 10, 10].entries())
-    void pace.inTurn("n", 30_000, undefined, () => {
-      begun.push([nth, performance.now() - start]);
-      return sleep(ms);
-    });
-  await vi.advanceTimersByTimeAsync(2_000);
-  expect(begun.join(" ")).toBe("0,0 1,30 2,1030 3,1040");
+  const begun: string[] = [];
+  const startMs = performance.now();
+  const run = (name: string, work: Parameters<typeof pace.inTurn>[3], waitMs = 30_000) =>
+    pace
+      .inTurn("n", waitMs, undefined, (awaitCallback) => {
+        begun.push(`${name} ${performance.now() - startMs}`);
+        return work(awaitCallback);
+      })
+      .catch(({ code }) => begun.push(`${name} ${code}`));
+  void run("retried", () => new Promise((resolve) => setTimeout(resolve, 5_000)));
+  void run("impatient", async () => undefined, 100);
+  void run("hung", (awaitCallback) => awaitCallback(new Promise(() => undefined)));
+  void run("last", async () => undefined);
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(begun).toEqual(["retried 0", "impatient no_answer", "hung 5000", "last 6000"]);
 });
 
 it("a writer stops backing off once the contention has ended", async () => {

@@ -6,6 +6,7 @@
  * others.
  */
 import { pause } from "../base/retry.ts";
+import { queueTimeout } from "../writes/write.ts";
 
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;
@@ -31,11 +32,14 @@ const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */
 const MEMORY_MS = 5_000;
 /**
- * How long an `update` call may keep the same client's next update of that topic waiting. Without a limit, an
- * update whose callback hangs would block all later ones. So would a callback that awaits another update of
- * the same topic.
+ * How long the callback of an `update` may keep the same client's next update of that topic waiting. Without a limit, a
+ * callback that hangs would block all later ones. So would one that awaits another update of the same topic.
  */
 const TURN_MS_MAX = 1_000;
+
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export type AwaitCallback = <Result>(result: Result) => Promise<Awaited<Result>>;
 
 const ignore = (): void => undefined;
 
@@ -54,31 +58,45 @@ export class ContentionBackoff {
 
   /**
    * Makes this client's `update` calls on the same topic run one after another. It maps each topic to a
-   * promise that the next call awaits. That promise resolves when the previous call has finished, or has run
-   * for `TURN_MS_MAX`.
+   * promise that the next call awaits. That promise resolves when the previous call has finished, or its
+   * callback has run for `TURN_MS_MAX`.
    */
   readonly #turns = new Map<string, Promise<void>>();
 
   /**
    * Runs `call`, a compare-and-swap update of `topic`, after this client's earlier updates of that topic.
-   * Concurrent updates would only conflict with each other. After waiting `waitMsMax`, it runs `call` anyway.
+   * They would otherwise overtake one that is being retried. It throws `no_answer` after waiting `waitMsMax`. `call`
+   * passes the result of the application's callback through `awaitCallback`.
    */
   async inTurn<Result>(
     topic: string,
     waitMsMax: number,
     signal: AbortSignal | undefined,
-    call: () => Promise<Result>,
+    call: (awaitCallback: AwaitCallback) => Promise<Result>,
   ): Promise<Result> {
     const before = this.#turns.get(topic);
-    const begun = before && pause(waitMsMax, signal, before);
-    const result = Promise.resolve(begun).then(call);
-    const ended = result.then(ignore, ignore);
-    const turn = Promise.resolve(begun).then(() => pause(TURN_MS_MAX, undefined, ended));
+    let pass = ignore;
+    const passed = new Promise<void>((resolve) => {
+      pass = resolve;
+    });
+    const turn: Promise<void> = Promise.all([before, passed]).then(() => {
+      if (this.#turns.get(topic) === turn) this.#turns.delete(topic);
+    });
     this.#turns.set(topic, turn);
     try {
-      return await result;
+      let isTurn = before === undefined;
+      const begun = before?.then(() => {
+        isTurn = true;
+      });
+      if (begun !== undefined) await pause(Math.min(waitMsMax, TIMER_MS_MAX), signal, begun);
+      signal?.throwIfAborted();
+      if (!isTurn) throw queueTimeout();
+      return await call((result) => {
+        const timer = setTimeout(pass, TURN_MS_MAX);
+        return Promise.resolve(result).finally(() => clearTimeout(timer));
+      });
     } finally {
-      if (this.#turns.get(topic) === turn) this.#turns.delete(topic);
+      pass();
     }
   }
 

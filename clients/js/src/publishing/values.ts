@@ -11,7 +11,7 @@ import { topicPath } from "../requests/address.ts";
 import { TIMEOUT_MS } from "../requests/ask.ts";
 import type { Request } from "../requests/exchange.ts";
 import { publisherQuery } from "../streams/publisher-option.ts";
-import type { ContentionBackoff } from "./contention-backoff.ts";
+import type { AwaitCallback, ContentionBackoff } from "./contention-backoff.ts";
 import { withStoredDigits } from "./long-integers.ts";
 import {
   CALL_OPTIONS,
@@ -81,11 +81,15 @@ export function compareAndSwap<Result>(
   backoff: ContentionBackoff,
   topic: string,
   { signal, timeoutMs = TIMEOUT_MS }: CallOptions,
-  attempt: (current: TopicMessage | undefined, leftMs: () => number) => Promise<Result>,
+  attempt: (
+    current: TopicMessage | undefined,
+    leftMs: () => number,
+    awaitCallback: AwaitCallback,
+  ) => Promise<Result>,
 ): Promise<Result> {
   const endsAt = performance.now() + Number(timeoutMs);
   const leftMs = (): number => endsAt - performance.now();
-  return backoff.inTurn(topic, Math.min(timeoutMs, TIMEOUT_MS) / 2, signal, async () => {
+  return backoff.inTurn(topic, Number(timeoutMs), signal, async (awaitCallback) => {
     for (let losses = 0; ; losses += 1) {
       // Wait if the topic has had recent conflicts. If the delay is 0, skip the timer, because a browser may delay any
       // timer in a background tab by a minute.
@@ -93,7 +97,11 @@ export function compareAndSwap<Result>(
       if (waitMs > 0) await pause(waitMs, signal);
       const startMs = performance.now();
       try {
-        const result = await attempt(await readRetained(ask, topic, { signal }, leftMs()), leftMs);
+        const result = await attempt(
+          await readRetained(ask, topic, { signal }, leftMs()),
+          leftMs,
+          awaitCallback,
+        );
         backoff.won(topic, performance.now() - startMs);
         return result;
       } catch (failure) {
@@ -153,14 +161,14 @@ export function update(
     return { output, clears, request: await transactionRequest({ publish: [message] }, keyed) };
   };
   let creation: Write | undefined;
-  return compareAndSwap(ask, backoff, topic, options, async (current, leftMs) => {
+  return compareAndSwap(ask, backoff, topic, options, async (current, leftMs, awaitCallback) => {
     const send = async ({ output, clears, request }: Write): Promise<Updated<unknown>> => {
       const { id } = publishedIn(onlyResult(await commit(ask, request, leftMs())));
       return clears ? { value: undefined, version: null } : { value: output, version: id };
     };
     let write = current === undefined ? creation : undefined;
     if (write === undefined) {
-      const value = await change((await read(current)).input);
+      const value = await awaitCallback(change((await read(current)).input));
       if (value === undefined) return { value: (await read(current)).output, version: current?.id ?? null };
       write = await prepare(value, current);
     }
