@@ -35,7 +35,7 @@ export const PLANTED = {
   tabs: ["clients/js/src/watching/shared-watch.ts", "const round = isInStep ?", "const round = false ?"],
   "where, no longer met": [
     "src/services/watches/watch-group.ts",
-    "isVisible(scope, before)",
+    "isVisible(scope, before, fields.before)",
     "after === undefined",
   ],
   "where, in tabs": ["clients/js/src/tabs/tab-ports.ts", "    where,\n  ]", "]"],

@@ -34,17 +34,31 @@ interface Rules extends Pick<Draft, "hasLoneReferences"> {
 }
 
 /** Throws an `Error` that names the first mistake in a schema or one of its subschemas. */
-export function assertNoMistakes(schema: unknown, rules: Rules, pointer = "#"): void {
-  if (!isObject(schema)) return;
-  const mistake = mistakeIn(schema, rules, pointer === "#");
-  if (mistake !== undefined) throw new Error(pointer === "#" ? mistake : `at ${pointer}, ${mistake}`);
+export function assertNoMistakes(root: unknown, rules: Rules): void {
+  // A `$ref` may lead anywhere, as to the `components` of OpenAPI. A map's loop also visits what is added meanwhile.
+  const found = new Map<unknown, string>([[root, "#"]]);
+  for (const [schema, pointer] of found) {
+    if (!isObject(schema)) continue;
+    const mistake = mistakeIn(schema, rules, pointer === "#");
+    if (mistake !== undefined) throw new Error(pointer === "#" ? mistake : `at ${pointer}, ${mistake}`);
+    for (const [inner, path] of subschemasOf(schema)) found.getOrInsert(inner, `${pointer}/${path}`);
+    const reference = String(schema["$ref"]);
+    if (reference.startsWith("#/")) found.getOrInsert(targetOf(root, reference), reference);
+  }
+}
+
+function* subschemasOf(schema: SchemaObject): Generator<readonly [schema: unknown, path: string]> {
   for (const [keyword, value] of Object.entries(schema)) {
     const isSchema = WITH_SCHEMAS.includes(keyword);
-    if (isSchema && !Array.isArray(value)) assertNoMistakes(value, rules, `${pointer}/${keyword}`);
+    if (isSchema && !Array.isArray(value)) yield [value, keyword];
     else if (isSchema || WITH_NAMED_SCHEMAS.includes(keyword) || DEFINITIONS.includes(keyword))
-      for (const [name, inner] of Object.entries(value ?? {}))
-        assertNoMistakes(inner, rules, `${pointer}/${keyword}/${name}`);
+      for (const [name, inner] of Object.entries(value ?? {})) yield [inner, `${keyword}/${name}`];
   }
+}
+
+function targetOf(root: unknown, reference: string): unknown {
+  const keys = decodeURIComponent(reference).split("/").slice(1);
+  return keys.reduce((part, key) => Object(part)[key.replaceAll("~1", "/").replaceAll("~0", "~")], root);
 }
 
 function mistakeIn(schema: SchemaObject, rules: Rules, isRoot: boolean): string | undefined {

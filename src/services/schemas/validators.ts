@@ -7,6 +7,7 @@ import { hasMoreValues } from "../../../common/json-text.ts";
 import { JangadaError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { bundledScript } from "../../base/runtime/package.ts";
+import { STRING_TYPE } from "../../base/texts/string-type.ts";
 import type { OutgoingMessage } from "../../state-machine/message.ts";
 import type { TopicSchema } from "../../state-machine/schemas/commands.ts";
 import { faultOfSchemaFilter } from "../../state-machine/schemas/rules/feature.ts";
@@ -16,7 +17,7 @@ import type { Allowance, Compiled, Compiler, SchemaText, Validator } from "./val
  * A payload may take steps (work-limit.ts) in proportion to its size and to that of its schema, with these added to
  * each. Only references that check one value over and over need more.
  */
-const ADDED = { payloadBytes: 16, schemaLength: 1_024 } as const;
+const ADDED = { payloadBytes: 16, schemaLength: 8_192 } as const;
 const JSON_TYPE = /^application\/(?:[^;]+\+)?json\s*(?:;|$)/i;
 const TOO_MANY_VALUES = `the payload has more than ${limits.schemaValuesMax} values, which is too many to check`;
 
@@ -84,7 +85,9 @@ export function faultOfMessage(
   const steps = Math.min(shared.steps, inProportion);
   const own = { steps };
   const asText = isBare && !JSON_TYPE.test(contentType) ? text : undefined;
-  const fault = validate.faultOf(value === undefined ? text : value, own, asText);
+  const isString =
+    contentType === STRING_TYPE && !(value instanceof Object) && validate.faultOf(text, own) === null;
+  const fault = isString ? null : validate.faultOf(value === undefined ? text : value, own, asText);
   shared.steps -= steps - own.steps;
   if (fault === null || value !== undefined) return fault;
   return `${fault}, and it is not valid ${isText ? "JSON" : "UTF-8, so it is not JSON"}`;

@@ -27,6 +27,12 @@ const CALL_STEPS = 32;
 /** The instructions of a regular expression that one step pays for, for each character of the text. */
 const INSTRUCTIONS_PER_STEP = 4;
 const PATTERN_INSTRUCTIONS_MAX = 1_000;
+/**
+ * Matches a pattern with a long repetition that can begin at many places, such as `.*\..{1,100}`. It has too many states
+ * to cache, and so takes this many times as long.
+ */
+const LONG_WINDOW = /(?:^[^^]|[*+]|,\}).*\{(?:\d*,)?\d{2,},?\}/s;
+const LONG_WINDOW_WEIGHT = 25;
 /** The values of an `enum` that are compared one by one. */
 const SHORT_LIST_MAX = 16;
 /** Each pattern caches up to 8 MB of states. Emptying all caches after this many steps bounds their total. */
@@ -125,7 +131,8 @@ const cached = { patterns: new Set<RE2JS>(), steps: 0 };
 export function linearPatterns(isStrict: boolean): RegExpEngine {
   const compile = (source: string): RegExpLike & { toString(): string } => {
     const pattern = compilePattern(source, isStrict);
-    const stepsPerCharacter = Math.ceil(pattern.programSize() / INSTRUCTIONS_PER_STEP);
+    const weight = LONG_WINDOW.test(source) ? LONG_WINDOW_WEIGHT : 1;
+    const stepsPerCharacter = weight * Math.ceil(pattern.programSize() / INSTRUCTIONS_PER_STEP);
     return {
       // Ajv tells patterns apart by this text.
       toString: () => source,

@@ -1,10 +1,11 @@
 /** Collects the changes for all watchers that see the same retained messages, and sends them in shared rounds. */
+
+import type { FieldLookup } from "../../base/fields/scanner.ts";
 import type { Cancel } from "../../base/runtime/clock.ts";
-import type { StoredMessage } from "../../state-machine/message.ts";
 import type { RetainedChange } from "../../state-machine/topics/retained.ts";
 import { CHANGE_BYTES, type Holder, type Task, type WatchHost } from "./watch-host.ts";
 import { type Change, WatchRound } from "./watch-round.ts";
-import { isVisible, type WatchScope } from "./watch-scope.ts";
+import { isVisible, type Seen, type WatchScope } from "./watch-scope.ts";
 
 /** A topic's latest change, and the size of the message that it had at the previous round. */
 export interface Pending {
@@ -13,8 +14,13 @@ export interface Pending {
 }
 
 export interface TopicChange extends Omit<RetainedChange, "before"> {
-  /** A message that has expired has no payload here. */
-  readonly before: StoredMessage | Pick<StoredMessage, "timestampMs"> | undefined;
+  readonly before: Seen | undefined;
+}
+
+/** The fields of a change's two messages. All groups share them, so that each payload is scanned once. */
+export interface ChangeFields {
+  readonly before?: FieldLookup | undefined;
+  readonly after?: FieldLookup | undefined;
 }
 
 export interface GroupMember extends Holder {
@@ -35,11 +41,11 @@ export class WatchGroup implements Holder, Task {
     this.scope = scope;
   }
 
-  changed({ name, before, after, replacedBytes }: TopicChange): void {
+  changed({ name, before, after, replacedBytes }: TopicChange, fields: ChangeFields): void {
     const { scope } = this;
     if (scope.filters.excludes(name) || this.members.size === 0) return;
-    const value = after !== undefined && isVisible(scope, after) ? after : undefined;
-    if (value === undefined && !(before !== undefined && isVisible(scope, before))) return;
+    const value = after !== undefined && isVisible(scope, after, fields.after) ? after : undefined;
+    if (value === undefined && !(before !== undefined && isVisible(scope, before, fields.before))) return;
     const known = this.#pending.get(name);
     if (known !== undefined) {
       known.change = value ?? name;

@@ -1,5 +1,6 @@
 /** Runs a server's watches: tells their groups of changed retained messages, and limits their time and memory. */
 
+import type { FieldScanner } from "../../base/fields/scanner.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Cancel, Clock } from "../../base/runtime/clock.ts";
 import { TopicTrie } from "../../base/topic-names/topic-trie.ts";
@@ -7,9 +8,11 @@ import type { StoredMessage } from "../../state-machine/message.ts";
 import { FlushTimer } from "../../topics/flush-timer.ts";
 import { Expiries } from "./expiries.ts";
 import { type Groups, Watch, type WatchSink, type WatchStart } from "./watch.ts";
-import { type TopicChange, WatchGroup } from "./watch-group.ts";
+import { type ChangeFields, type TopicChange, WatchGroup } from "./watch-group.ts";
 import type { Holder, Task } from "./watch-host.ts";
-import { keyOf, type WatchScope } from "./watch-scope.ts";
+import { fieldsOf, keyOf, scannerFor, type WatchScope, type Where } from "./watch-scope.ts";
+
+const NO_FIELDS: ChangeFields = {};
 
 export class Watches implements Groups {
   readonly broker: Groups["broker"];
@@ -23,6 +26,9 @@ export class Watches implements Groups {
   /** What each slow watch and each group keeps in memory. The one that has waited longest comes first. */
   readonly #held = new Map<Holder, number>();
   #heldBytes = 0;
+  /** The conditions of all groups, and a scanner for their fields, which is made again after they have changed. */
+  readonly #conditions = new Set<Where>();
+  #scanner: FieldScanner | undefined;
   /** It exists only while there are watches, so that a node without any pays nothing for them. */
   #observing: { readonly expiries: Expiries; readonly stop: Cancel } | null = null;
 
@@ -57,6 +63,7 @@ export class Watches implements Groups {
     group.members.delete(watch);
     if (group.members.size > 0) return;
     group.close();
+    if (group.scope.where !== null && this.#conditions.delete(group.scope.where)) this.#scanner = undefined;
     this.#groups.delete(keyOf(group.scope));
     for (const { filter } of group.scope.filters.filters) this.#byFilter.remove(filter, group);
     if (this.#groups.size > 0) return;
@@ -82,6 +89,10 @@ export class Watches implements Groups {
 
   #addGroup(group: WatchGroup): WatchGroup {
     this.#groups.set(keyOf(group.scope), group);
+    if (group.scope.where !== null) {
+      this.#conditions.add(group.scope.where);
+      this.#scanner = undefined;
+    }
     for (const { filter } of group.scope.filters.filters) this.#byFilter.add(filter, group);
     return group;
   }
@@ -92,7 +103,8 @@ export class Watches implements Groups {
       expiries.delete(change.name);
       if (change.after !== undefined && groups.size > 0) expiries.add(change.after);
       this.#timer.published();
-      for (const group of groups) group.changed(change);
+      const fields = this.#fieldsOf(change);
+      for (const group of groups) group.changed(change, fields);
     };
     const expiries = new Expiries(this, (before) =>
       changed({ name: before.topic.name, before, after: undefined, replacedBytes: 0 }),
@@ -101,6 +113,15 @@ export class Watches implements Groups {
       for (const group of [...this.#groups.values()]) group.restart();
     };
     return { expiries, stop: this.broker.messages.observeRetained({ changed, replaced }) };
+  }
+
+  #fieldsOf({ before, after }: TopicChange): ChangeFields {
+    if (this.#conditions.size === 0) return NO_FIELDS;
+    this.#scanner ??= scannerFor([...this.#conditions]);
+    return {
+      before: before && fieldsOf(before, this.#scanner),
+      after: after && fieldsOf(after, this.#scanner),
+    };
   }
 
   #turn(): void {

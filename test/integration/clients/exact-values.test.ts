@@ -52,6 +52,16 @@ describe("update", () => {
     );
   });
 
+  it("writes a device's word without quotes, as it was", async () => {
+    await post("badges/word", "ON");
+    await typed.update("badges/word", () => "1.10");
+    expect([await stored("badges/word"), await watched("badges/word")]).toEqual([
+      "1.10",
+      { "badges/word": "1.10" },
+    ]);
+    await typed.clear("badges/word");
+  });
+
   it("gets a string that looks like a number as a string", async () => {
     await plain.publish("version", "1.10", RETAIN);
     expect((await plain.update<string>("version", (old) => `${old}.1`)).value).toBe("1.10.1");

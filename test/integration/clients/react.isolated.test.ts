@@ -197,6 +197,34 @@ it("useRetained has rendered a write when reached resolves, also after its condi
   }
 });
 
+it("equal hooks with a token function download once, and one for the next user starts without the last one's data", async () => {
+  let user = "ana";
+  const urls: URL[] = [];
+  // The node has no users, so this gives each one a topic of their own.
+  const send = (url: URL, init: RequestInit & { headers: Record<string, string> }) => {
+    const { authorization = "", ...headers } = init.headers;
+    urls.push(url);
+    url.searchParams.set("topic", `own/${authorization.replace("Bearer ", "")}`);
+    return fetch(url, { ...init, headers });
+  };
+  for (const name of ["ana", "rui"]) await client.publish(`own/${name}`, name, { retain: true });
+  const text = ({ name }: { name: string }): string => {
+    for (let n = 0; n < 3; n += 1) useRetained("own/+");
+    return `${name} ${[...useRetained("own/+", { key: name }).values.values()]}`;
+  };
+  const page = await mount(
+    text,
+    { name: user },
+    new Jangada(node.url, { token: () => user, fetch: send as never }),
+  );
+  await expect.poll(page.text).toBe("ana ana");
+  expect(urls).toHaveLength(1);
+  user = "rui";
+  page.render({ name: user });
+  await expect.poll(page.text).toBe("rui rui");
+  expect(page.seen).not.toContain("rui ana");
+});
+
 it("a hook uses a schema and an onInvalid that a later render adds", async () => {
   const onInvalid = vi.fn();
   await client.publish("later/1", "a", { retain: true });

@@ -1,4 +1,5 @@
 /** Tests `where`, `reached`, the compressed first values, and the sharing of equal watches. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { request } from "node:http";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type ClientOptions, Jangada, type WatchedValues, Watcher } from "../../../clients/js/src/index.ts";
@@ -199,7 +200,7 @@ describe("a response", () => {
 
 describe("equal watches of one client", () => {
   it("share one stream, which lasts until the last of them ends", async () => {
-    const { client: own, responses } = observed();
+    const { client: own, responses } = observed({ user: "anyone", password: "" });
     await client.publish("equal/1", 1, RETAIN);
     const [early, late] = [await own.watch(["equal/+", "b"]), await own.watch(["b", "equal/+"])];
     expect((await late.next()).value?.toJSON()).toEqual({ "equal/1": 1 });
@@ -208,7 +209,7 @@ describe("equal watches of one client", () => {
     expect([(await late.next()).value?.toJSON(), responses]).toEqual([{ "equal/1": 2 }, ["all 200"]]);
   });
 
-  it("with a token function download once, and a later one never gets the previous user's values", async () => {
+  it("with a token function download once, and never get another user's values", async () => {
     const closed = await autoClose(startTestNode());
     const root = new Jangada(closed.url, (await Admin.close(closed.url)).account);
     await root.issuers.set("shop", {
@@ -218,18 +219,15 @@ describe("equal watches of one client", () => {
       grantsClaim: "grants",
     });
     for (const name of ["ana", "rui"]) await root.publish(`mail/${name}`, name, RETAIN);
-    let user = "ana";
-    const { client: own, responses } = observed(
-      { token: () => tokenOf(user, 600, { grants: [`read:mail/${user}`] }) },
-      closed.url,
-    );
-    await Promise.all([1, 2, 3, 4].map(() => own.watch("mail/+")));
-    expect([(await first(own.watch("mail/+"))).toJSON(), responses]).toEqual([
-      { "mail/ana": "ana" },
-      ["all 200", "resume 200"],
-    ]);
-    user = "rui";
-    expect((await first(own.watch("mail/+"))).toJSON()).toEqual({ "mail/rui": "rui" });
+    const tokens = new Map<string, string>();
+    for (const name of ["ana", "rui"])
+      tokens.set(name, await tokenOf(name, 600, { grants: [`read:mail/${name}`] }));
+    const user = new AsyncLocalStorage<string>();
+    const { client: own, responses } = observed({ token: () => tokens.get(user.getStore()!)! }, closed.url);
+    const seenBy = async (name: string) => (await user.run(name, () => first(own.watch("mail/+")))).toJSON();
+    await user.run("ana", () => Promise.all([1, 2, 3, 4].map(async () => await own.watch("mail/+"))));
+    expect([await seenBy("ana"), responses]).toEqual([{ "mail/ana": "ana" }, ["all 200", "resume 200"]]);
+    expect(await seenBy("rui")).toEqual({ "mail/rui": "rui" });
   });
 });
 

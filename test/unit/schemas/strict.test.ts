@@ -34,6 +34,7 @@ describe("a mistake", () => {
     [{ lat: 38.7, lon: -9.1 }, '"lat" is not a keyword, and no keyword restricts the payload'],
     [{ title: "Fix the door", column: "todo" }, '"column" is not a keyword'],
     [{ properties: { at: { lat: { type: "number" } } } }, 'at #/properties/at, "lat" is not a keyword'],
+    [{ $ref: "#/components/C", components: { C: { requried: [] } } }, 'at #/components/C, "requried"'],
     [{ type: "string", nullable: true }, '"nullable" is not a keyword; add "null"'],
     [{ $schema: draft(7), ...LIST, maxItems: 1 }, 'this draft ignores "maxItems" beside "$ref"'],
     [{ $schema: draft(7), prefixItems: [true] }, '"prefixItems" is a keyword of another draft'],

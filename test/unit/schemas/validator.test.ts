@@ -102,6 +102,11 @@ describe("a payload", () => {
     expect(faultOfMessage(compiled({ type: "string" }).validate, message)).toBe("the payload must be string");
   });
 
+  it("that is marked as a string is checked as one", () => {
+    const message = { ...messageOf("123"), contentType: "text/plain; type=string" };
+    expect(faultOfMessage(compiled({ type: ["string", "number"], maximum: 5 }).validate, message)).toBeNull();
+  });
+
   it("that is not UTF-8 is not JSON", () => {
     const message = { ...messageOf(""), payload: Buffer.from('{"city":"São Paulo"}', "latin1") };
     expect(faultOfMessage(compiled({ type: "object" }).validate, message)).toMatch(/not valid UTF-8/);
@@ -214,6 +219,10 @@ describe("the work for a payload", () => {
     ["24,000 rows", { items: CLOSED_ROW }, times(24_000, () => ROW)],
   ])("suffices for %s", (_, schema, value) => {
     expect(faultOf(schema, JSON.stringify(value))).toBeNull();
+  });
+
+  it("does not suffice for a long text if the pattern has too many states to cache", () => {
+    expect(faultOf({ pattern: "^.*\\..{1,100}$" }, ".a".repeat(500_000))).toMatch(TOO_MUCH_WORK);
   });
 
   it("does not explode with a pattern that backtracks", () => {

@@ -51,6 +51,8 @@ export class HookRun<Item, Data> {
   /** The states that were shown, but have not been rendered yet. */
   #unrendered: LoopState<Data>[] = [];
   #data: Data;
+  /** Whether the oldest open loop has had an item. */
+  #hasItem = false;
   #isLoaded = false;
   #isLost = false;
 
@@ -84,6 +86,8 @@ export class HookRun<Item, Data> {
       ? withNewestFunctions(() => (newest.current.filters ?? {}) as { ticket: TicketSource })
       : this.#filters;
     const items = this.#loop.open(subscribed, { replaceInfo, ...options, onConnection, signal: stop.signal });
+    // A loop without an item holds nothing yet, and its `info` is outdated.
+    for (const waiting of this.#opened.splice(this.#hasItem ? 1 : 0)) waiting.stop.abort();
     this.#opened.push({ items, stop });
     void this.#read(items, stop);
   }
@@ -123,6 +127,7 @@ export class HookRun<Item, Data> {
       for await (const item of items) {
         if (stop.signal.aborted) break;
         stopOlder();
+        this.#hasItem = true;
         this.#data = this.#loop.add(this.#data, item, this.#newest.current.options);
         this.#isLoaded = true;
         this.#report();

@@ -147,17 +147,20 @@ export function update(
     const value = valueIn(current);
     return { input: value, output: value };
   };
-  const prepare = async (value: NonNullable<unknown> | null, current?: TopicMessage): Promise<Write> => {
+  const prepare = async (
+    value: NonNullable<unknown> | null,
+    current: TopicMessage | undefined,
+    isBareText: boolean,
+  ): Promise<Write> => {
     const clears = value === null;
     // Omit `expiresSeconds` when deleting the value, which is done by publishing an empty retained message.
     // An expiry makes no sense on a deletion, so the node would reject it or warn about it.
     const { expiresSeconds: _, ...lasting } = options;
     const given = clears
       ? { ...lasting, payload: "" }
-      : { contentType: JSON_TYPE, ...options, payload: payloadOf(value, current) };
+      : { ...encoded(value, current, isBareText), ...options };
     const message = { ...given, topic, retain: true, ifVersion: current?.id ?? null };
-    const output =
-      schema && !clears ? await outputOf(schema, message.payload, "the new value", signal) : value;
+    const output = schema && !clears ? await outputOf(schema, jsonOf(value), "the new value", signal) : value;
     return { output, clears, request: await transactionRequest({ publish: [message] }, keyed) };
   };
   let creation: Write | undefined;
@@ -168,9 +171,10 @@ export function update(
     };
     let write = current === undefined ? creation : undefined;
     if (write === undefined) {
-      const value = await awaitCallback(change((await read(current)).input));
+      const { input } = await read(current);
+      const value = await awaitCallback(change(input));
       if (value === undefined) return { value: (await read(current)).output, version: current?.id ?? null };
-      write = await prepare(value, current);
+      write = await prepare(value, current, schema !== undefined && input === current?.text());
     }
     if (current === undefined) creation = write;
     return send(write).catch((failure: unknown) =>
@@ -190,12 +194,18 @@ function valueIn(message: TopicMessage | undefined): unknown {
   }
 }
 
-function payloadOf(value: NonNullable<unknown>, current: TopicMessage | undefined): string {
+function encoded(
+  value: NonNullable<unknown>,
+  current: TopicMessage | undefined,
+  isBareText: boolean,
+): { readonly payload: string; readonly contentType?: string } {
+  // A device that has stored a word such as ON expects the next one without quotes too.
+  if (isBareText && typeof value === "string" && /^[^\s[{]/.test(value)) return { payload: value };
   // Reject NaN and Infinity, which JSON would store as null.
   if (typeof value === "number" && !Number.isFinite(value))
     throw new JangadaError(
       "invalid_request",
       `the new value is ${value}: give an absent one a default, as in (n = 0) => n + 1`,
     );
-  return withStoredDigits(jsonOf(value), current?.text() ?? "");
+  return { payload: withStoredDigits(jsonOf(value), current?.text() ?? ""), contentType: JSON_TYPE };
 }

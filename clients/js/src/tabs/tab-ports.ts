@@ -42,7 +42,8 @@ export function streamName(
     publisher && "publisher",
     presenceUser && "presenceUser",
     waitForAccess && "waitForAccess",
-    watch && "watch",
+    // A tab of an older release, which has the name "watch", would ignore the questions of `reached`.
+    watch && "watch with questions",
     latest,
     where,
   ].filter(Boolean);

@@ -16,7 +16,7 @@ export interface FeedReader {
 export interface FeedOptions extends Pick<Feed, "more" | "target" | "onRestart"> {
   /** A text that equal watches share, or `undefined` for one that shares nothing. */
   readonly key: string | undefined;
-  /** Whether the token or ticket comes from a function, which may return another user's at any time. */
+  /** Whether the credentials are a function or a cookie, which may stand for another user at any time. */
   readonly mayChangeUser: boolean;
 }
 
@@ -42,8 +42,8 @@ export class Feeds {
 }
 
 /**
- * A reader must not get the values of a previous user. So it waits while the copy is from before a restart, and with a
- * token function it causes a restart. That resumes, and downloads nothing again.
+ * A reader must not get the values of a previous user. So it waits while the copy is from before a restart, and if
+ * the user may change it causes a restart. That resumes, and downloads nothing again.
  */
 class RunningFeed {
   readonly questions = new Questions();

@@ -15,10 +15,12 @@ export interface ReachOptions extends Cancellable {
 
 /** How long a write may take to arrive by itself, as one that changes the map does, before a node is asked. */
 const ASK_MS = 100;
+/** The longest interval between questions. A node of an older release never answers them. */
+const ASK_MS_MAX = 2_000;
 const EVENT_ID = /^\d+-\d+-[a-z\d]{4}$/;
 
 export class Reaching {
-  /** It is `undefined` unless the watch is running. */
+  isRunning = false;
   questions: Questions | undefined;
   /** The error for a wait while the watch is not running. */
   #failure: unknown = new JangadaError("client_closed", "the watch is closed");
@@ -35,8 +37,13 @@ export class Reaching {
     }
   }
 
+  /** The next connection may be to a restored cluster, so the rounds so far prove nothing. */
+  onLost(): void {
+    this.#lastId = undefined;
+  }
+
   onEnd(failure = this.#failure): void {
-    this.questions = undefined;
+    this.isRunning = false;
     this.#failure = failure;
     this.#changed.notify();
   }
@@ -51,17 +58,18 @@ export class Reaching {
     const over = new AbortController();
     const endsAtMs = performance.now() + timeoutMs;
     let asksAtMs = performance.now() + (written === null ? 0 : ASK_MS);
+    let asked = 0;
     this.#waits.add(wait);
     try {
       while (wait.outcome === undefined) {
         signal?.throwIfAborted();
         const nowMs = performance.now();
-        if (this.questions === undefined) throw this.#failure;
+        if (!this.isRunning) throw this.#failure;
         if (nowMs >= endsAtMs)
           throw new JangadaError("no_answer", "the watch has not reached the write in time");
         if (nowMs >= asksAtMs) {
-          this.questions.ask(id);
-          asksAtMs = nowMs + ASK_MS;
+          this.questions?.ask(id);
+          asksAtMs = nowMs + Math.min(ASK_MS * 2 ** asked++, ASK_MS_MAX);
         }
         await pause(Math.ceil(Math.min(asksAtMs, endsAtMs) - nowMs), signal, this.#changed.wait(over.signal));
       }

@@ -14,13 +14,8 @@ import {
   validated,
   type WithTopics,
 } from "../messages/schema.ts";
-import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.ts";
-import {
-  type StreamClient,
-  type Subscribed,
-  streamTarget,
-  type TargetOptions,
-} from "../subscribing/stream-target.ts";
+import type { PresenceOptions, StreamOptions } from "../streams/stream-options.ts";
+import type { StreamClient, Subscribed, TargetOptions } from "../subscribing/stream-target.ts";
 import {
   type LoopControl,
   type LoopOptions,
@@ -28,7 +23,8 @@ import {
   type Subscription,
   subscription,
 } from "../subscribing/subscription.ts";
-import { type FeedOptions, Feeds } from "./feeds.ts";
+import { feedOptionsOf } from "./feed-options.ts";
+import { Feeds } from "./feeds.ts";
 import { Reaching, type ReachOptions } from "./reaching.ts";
 import type { Feed } from "./watch-feed.ts";
 import { type Convert, WatchMaps } from "./watch-maps.ts";
@@ -71,9 +67,6 @@ export interface WatchClient extends StreamClient, WithTopics {
 type AnyWatch = WatchOptions & InvalidOptions & { readonly presenceUser?: true };
 
 const feedsOf = new WeakMap<WatchClient, RequestLocal<Feeds>>();
-/** A number for each token function and ticket, by which equal watches are told apart. */
-const numbers = new WeakMap<object, number>();
-let lastNumber = 0;
 
 /** Watches the retained JSON values or texts, or the outputs of `options.schema` or of the declared schemas. */
 export function watchValues(
@@ -123,6 +116,10 @@ export class WatchLoop<Value> {
   }: LoopOptions & { readonly signal: AbortSignal }): AsyncGenerator<WatchedValues<Value>, void, void> {
     if (signal.aborted) return;
     const [maps, reaching] = [this.#maps, this.#reaching];
+    reaching.isRunning = true;
+    const options = feedOptionsOf(this.#client, this.#subscribed, this.#options, signal);
+    const feed = options instanceof Promise ? await options : options;
+    if (signal.aborted) return reaching.onEnd();
     const changed = new Condition();
     let end: { readonly failure: unknown } | undefined;
     const feeds = feedsOf.get(this.#client) ?? new RequestLocal(() => new Feeds());
@@ -134,14 +131,17 @@ export class WatchLoop<Value> {
           reaching.onRound(round);
           changed.notify();
         },
-        onState: (state) => onConnection?.(state),
+        onState(state) {
+          if (state.state === "lost") reaching.onLost();
+          onConnection?.(state);
+        },
         onFailure(failure) {
           end = { failure };
           reaching.onEnd(failure);
           changed.notify();
         },
       },
-      feedOptionsOf(this.#client, this.#subscribed, this.#options),
+      feed,
     );
     const close = (): void => {
       leave();
@@ -180,34 +180,4 @@ export class WatchLoop<Value> {
     if (control.dropAhead()) this.#maps.takeBack();
     return (await this.#maps.newest()) as WatchedValues<Value>;
   }
-}
-
-function feedOptionsOf(client: WatchClient, subscribed: Subscribed, options: AnyWatch): FeedOptions {
-  const { latest, publisher, presenceUser, waitForAccess, isShared = true, replaceInfo } = options;
-  const where = options.where === undefined ? undefined : [options.where].flat().sort();
-  const more = {
-    ...presenceFields(options),
-    latest,
-    publisher,
-    presenceUser,
-    waitForAccess,
-    where,
-    watch: true,
-  };
-  const hasTicket = typeof subscribed === "object" && "ticket" in subscribed;
-  const source = hasTicket ? subscribed.ticket : (options.token ?? client.credentials.token);
-  const key = JSON.stringify([hasTicket || [subscribed].flat().sort(), nameOf(source), more]);
-  return {
-    key: isShared && !replaceInfo ? key : undefined,
-    mayChangeUser: typeof source === "function",
-    more,
-    target: () => streamTarget(client, subscribed, options),
-    onRestart: client.onRestart ?? (() => () => undefined),
-  };
-}
-
-function nameOf(source: string | object | undefined): string | number | undefined {
-  if (!(source instanceof Object)) return source;
-  if (!numbers.has(source)) numbers.set(source, ++lastNumber);
-  return numbers.get(source);
 }

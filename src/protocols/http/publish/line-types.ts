@@ -1,7 +1,7 @@
 /** Chooses the content type of each line of an NDJSON batch. */
 
-/** Marks a payload as a string, although it looks like a number. The JavaScript client sets and reads it. */
-const STRING_TYPE = "text/plain; type=string";
+import { STRING_TYPE } from "../../../base/texts/string-type.ts";
+
 const STRINGS = /;\s*strings=([\da-f]+)/i;
 
 /**
