@@ -40,9 +40,9 @@ it("check and a forced set name the stored messages that do not match, and only 
   });
   expect(await say("schema", "check", "old/2", file(POSITION))).toMatchObject({ code: 0 });
 
-  const { code, notes } = await say("schema", "set", "old/+", file({ ...POSITION, requird: [] }), "--force");
+  const { code, notes } = await say("schema", "set", "old/+", file({ ...POSITION, unit: "deg" }), "--force");
   expect(code).toBe(0);
-  expect(notes).toContain("requird");
+  expect(notes).toContain("unit");
   expect(notes).toMatch(/the retained message on old\/1: .*lat/);
   expect(notes).toMatch(/the delayed message later on old\/3: .*lat/);
 });

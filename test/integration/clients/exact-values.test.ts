@@ -136,6 +136,15 @@ describe("a string", () => {
     expect(received.map(({ value }) => value)).toEqual([...sent, ...sent]);
   });
 
+  it("stays one at the end of the largest batch", async () => {
+    await plain.publishBatch(
+      "largest",
+      Array.from({ length: 10_000 }, (_, n) => String(n)),
+      RETAIN,
+    );
+    expect(await watched("largest")).toEqual({ largest: "9999" });
+  });
+
   it("that holds an object or a list is read as one", async () => {
     await plain.publish("stringified/1", '{"a":1}', RETAIN);
     await plain.publish("stringified/2", "[1]", RETAIN);

@@ -24,7 +24,19 @@ it("readStream yields an idle item with the position for each keep-alive comment
 
 it("a subscriber that reconnects while receiving retained messages gets a newly retained message exactly once", async () => {
   const host = await startHttpHost();
-  const client = new Jangada(host.url);
+  let isFirst = true;
+  // The first stream loses what follows its retained message, so the client cannot know that it was the last.
+  const cutting: typeof fetch = async (url, init) => {
+    const response = await fetch(url, init);
+    if (init?.method !== "GET" || !isFirst) return response;
+    isFirst = false;
+    const cut = new TransformStream<Uint8Array, Uint8Array>({
+      transform: (chunk, next) =>
+        next.enqueue(Buffer.from(String(Buffer.from(chunk)).replace(/^id: [^~\n]*\n/gm, ""))),
+    });
+    return new Response(response.body!.pipeThrough(cut), response);
+  };
+  const client = new Jangada(host.url, { fetch: cutting as never });
   await client.publish("kept/1", "state", { retain: true });
   const texts: string[] = [];
   for await (const message of client.subscribe("kept/+", { retained: true })) {

@@ -52,6 +52,8 @@ export function operationsOf(openApi: string): Operation[] {
 
 /** The parameters that cannot be combined with the others of their route. */
 const EXCLUSIVE = ["separate", "watch"];
+/** The parameters that only a watch takes. */
+const OF_WATCH = ["where", "list"];
 
 /** Splits a route that has such a parameter into a variant without it, and one with it alone. */
 export function variantsOf(operation: Operation): Operation[] {
@@ -59,9 +61,12 @@ export function variantsOf(operation: Operation): Operation[] {
   const exclusive = parameters.find(({ name }) => EXCLUSIVE.includes(name));
   if (exclusive === undefined) return [operation];
   const isNeeded = (it: Parameter): boolean => it === exclusive || it.required || it.name === "topic";
+  const ofWatch = parameters.filter(({ name }) => exclusive.name === "watch" && OF_WATCH.includes(name));
+  const alone = parameters.filter(isNeeded);
   return [
-    { ...operation, parameters: parameters.filter((it) => it !== exclusive) },
-    { ...operation, parameters: parameters.filter(isNeeded) },
+    { ...operation, parameters: parameters.filter((it) => it !== exclusive && !ofWatch.includes(it)) },
+    { ...operation, parameters: alone },
+    ...ofWatch.map((it) => ({ ...operation, parameters: [...alone, it] })),
   ];
 }
 

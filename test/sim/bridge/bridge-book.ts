@@ -114,6 +114,9 @@ export class BridgeBook {
       world.check(arrive(this.#in, fact.topic, place), () => `the bridge stores ${id} after a later one`);
       world.counts[this.#missing.delete(id) ? "bridged in" : "bridged in again"] += 1;
     }
+    // A message that cannot be stored, as when there are too many topics, becomes a dead letter instead.
+    for (const { id, topic } of this.#ledger.facts.slice(this.#readThrough))
+      if (topic === "$dead/$schema") this.#missing.delete(id.split(" ")[2] ?? "");
     this.#readThrough = this.#ledger.head;
   }
 }

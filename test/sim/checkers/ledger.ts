@@ -86,6 +86,7 @@ function nameOf(message: StoredMessage): string {
   // These ids can repeat: the remote broker resends unacknowledged messages, and schedules recur.
   if (isFromBridge(message) || identityOf(message).startsWith(REPEATED))
     return `${identityOf(message)} at ${message.position}`;
+  if (isLetterOfRefusal(message)) return `letter ${message.position} ${identityOf(message)}`;
   // A dead letter has the same body as its original, so it needs another id. `ConsumerBook` checks dead letters for duplicates.
   return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
 }

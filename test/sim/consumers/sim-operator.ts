@@ -1,5 +1,6 @@
 /** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
+import { TRACKED_FILTERS_SINCE } from "../../../src/state-machine/cluster-version.ts";
 import {
   type Command,
   type ConsumerSettings,
@@ -77,6 +78,13 @@ export class SimOperator {
     if (what < 0.26) return putOf(consumer, { redrives: true });
     if (what >= 0.36) return null;
     const field = chance.pick(Object.keys(this.#settings("")) as (keyof ConsumerSettings)[]);
+    // Version 12 keeps the rule of 2.0.0, by which a later grant repeats jobs if new filters have authorized a consumer.
+    if (
+      field === "filters" &&
+      life.replica.machine.clusterVersion < TRACKED_FILTERS_SINCE &&
+      settings.user !== ""
+    )
+      return null;
     return putOf(consumer, { settings: { ...settings, [field]: this.#settings(settings.user)[field] } });
   }
 

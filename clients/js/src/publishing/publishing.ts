@@ -169,21 +169,20 @@ export async function publishLines(
   }
   if (schema !== undefined)
     for (const [nth, line] of lines.entries()) await outputOf(schema, line, `payload ${nth}`, signal);
-  return publish(
-    asBytes(lines.join("\n")),
-    schema === undefined ? typeOfLines(payloads) : LINES_TYPE,
-    options,
-  );
+  const request = publish(asBytes(lines.join("\n")), LINES_TYPE, options);
+  return {
+    ...request,
+    query: { ...request.query, strings: schema === undefined ? stringsAmong(payloads) : undefined },
+  };
 }
 
 /** Tells the node which lines get `STRING_TYPE`, with a hexadecimal digit for four lines, the first in bit 0. */
-function typeOfLines(payloads: readonly unknown[]): string {
+function stringsAmong(payloads: readonly unknown[]): string | undefined {
   const digits: number[] = [];
   for (const [nth, payload] of payloads.entries())
     if (typeof payload === "string" && needsStringType(payload))
       digits[nth >> 2] = (digits[nth >> 2] ?? 0) | (1 << (nth & 3));
-  const strings = Array.from(digits, (digit = 0) => digit.toString(16)).join("");
-  return strings === "" ? LINES_TYPE : `${LINES_TYPE}; strings=${strings}`;
+  return Array.from(digits, (digit = 0) => digit.toString(16)).join("") || undefined;
 }
 
 function publish(

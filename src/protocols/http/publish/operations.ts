@@ -78,7 +78,15 @@ export const PUBLISH: Operation = {
   requires: "write",
   isLenient: true,
   params: topicParams,
-  query: publishQuery,
+  query: {
+    ...publishQuery,
+    strings: z
+      .string()
+      .optional()
+      .describe(
+        "Marks lines of a batch as strings, although they look like numbers. It has a hexadecimal digit for four lines, the first in bit 0.",
+      ),
+  },
   headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders, ...propertyHeaderSchemas },
   body: {
     ...payloadBody,

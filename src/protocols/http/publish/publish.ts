@@ -335,7 +335,7 @@ export class PublishRoute {
         return;
       }
       const messages = isBatch
-        ? this.#lines(head, body)
+        ? this.#lines(exchange, body)
         : [messageOf(this.#context, head, { payload: body, contentType, properties })];
       // The line ends of a batch do not count as payload.
       const payloadBytes = isBatch
@@ -366,7 +366,7 @@ export class PublishRoute {
     }
   }
 
-  #lines(head: Head, body: Buffer): OutgoingMessage[] {
+  #lines({ head, request }: Exchange, body: Buffer): OutgoingMessage[] {
     const { payloadBytesMax } = this.#context;
     const lines = linesOf(body);
     const { contentType, properties } = head;
@@ -375,7 +375,7 @@ export class PublishRoute {
         "batch_too_large",
         `each line is stored with the properties in the headers, and a batch has at most ${limits.batchPropertiesBytesMax} bytes of them; send several`,
       );
-    const typeOf = lineTypes(contentType);
+    const typeOf = lineTypes(request.url ?? "");
     return lines.map((line, nth) => {
       try {
         const content =
