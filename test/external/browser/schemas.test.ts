@@ -58,7 +58,10 @@ it("an administrator adds a schema, finds the device and the field that break it
   expect(await ui.dialog.getByRole("textbox").inputValue()).toContain('"required"');
   await ui.fill({ "JSON Schema": '{ "requird": ["lat"] }' });
   await ui.tap("Save");
-  await ui.shows("dialog [role=alert]", "requird");
+  await ui.shows("dialog [role=alert]", 'did you mean "required"?');
+  await ui.fill({ "JSON Schema": '{ "required": ["lat"], "unit": "deg" }' });
+  await ui.tap("Save");
+  await ui.shows("dialog [role=alert]", "unit");
   await ui.dialog.getByLabel("Go ahead all the same").check();
   await ui.tap("Save");
   await ui.shows("td[data-name=Refused]", "0");
