@@ -13,7 +13,7 @@ import type { Publisher } from "./publisher.ts";
 
 export const COSTS = Object.freeze({
   /** Bytes per topic: 328 in the state machine, and the rest in the message store's tables. */
-  topic: 544,
+  topic: 552,
   retained: 170,
   /** Bytes per publisher of a retained message or a closed connection, excluding its names. */
   publisher: 48,

@@ -80,6 +80,7 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
     const replaced = saved === undefined ? await readSchemas({ filter: draft.filter }) : [];
     const examples = waitingExamples(trial);
     const delayed = examples.find(({ kind }) => kind === "delayed");
+    const hidesValues = examples.some(({ kind }) => kind === "retained");
     const waiting = delayed ?? examples[0];
     assertConfirmed(value, draft, [
       replaced.length > 0 ? "This replaces the schema that the filter has." : "",
@@ -87,8 +88,9 @@ function SchemaForm({ saved, close, onChanged }: SchemaFormProps): VNode {
       waiting === undefined
         ? ""
         : `Some messages that were accepted earlier do not match, and are still delivered, such as ${exampleText(waiting)}.`,
+      hidesValues ? "Pages with this schema leave out the retained values that do not match." : "",
     ]);
-    await setSchema(draft, delayed !== undefined);
+    await setSchema(draft, delayed !== undefined || hidesValues);
     close();
     await runAction(async () => onChanged(), `set the schema for ${draft.filter}`);
   };
