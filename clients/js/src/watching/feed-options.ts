@@ -2,10 +2,37 @@
 import { page } from "../browser/page.ts";
 import { type Token, usesCookie } from "../credentials/credentials.ts";
 import { fetchToken } from "../credentials/token-function.ts";
-import { presenceFields } from "../streams/stream-options.ts";
-import { type Subscribed, streamTarget } from "../subscribing/stream-target.ts";
+import type { PublisherOptions } from "../messages/message.ts";
+import type { WithTopics } from "../messages/schema.ts";
+import { type PresenceOptions, presenceFields, type StreamOptions } from "../streams/stream-options.ts";
+import {
+  type StreamClient,
+  type Subscribed,
+  streamTarget,
+  type TargetOptions,
+} from "../subscribing/stream-target.ts";
+import type { LoopOptions } from "../subscribing/subscription.ts";
 import type { FeedOptions } from "./feeds.ts";
-import type { WatchClient, WatchOptions } from "./watch.ts";
+import type { Feed } from "./watch-feed.ts";
+
+export interface WatchOptions
+  extends LoopOptions,
+    PresenceOptions,
+    PublisherOptions,
+    Pick<TargetOptions, "token" | "isShared">,
+    Pick<StreamOptions, "waitForAccess"> {
+  /** The shortest time between two updates from the node, such as `"1s"`. By default, each is sent at once. */
+  readonly latest?: string | undefined;
+  /**
+   * A condition such as `"assignee = ana"`, or several that must all hold. The node sends only the values that meet it,
+   * and removes one that no longer does. It is no permission.
+   */
+  readonly where?: string | readonly string[] | undefined;
+}
+
+export interface WatchClient extends StreamClient, WithTopics {
+  readonly onRestart?: Feed["onRestart"];
+}
 
 /** A number for each token function and ticket, by which equal watches are told apart. */
 const numbers = new WeakMap<object, number>();

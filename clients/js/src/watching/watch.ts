@@ -4,7 +4,7 @@ import { isRefusal } from "../base/errors.ts";
 import type { Lifetime } from "../base/lifetime.ts";
 import { RequestLocal } from "../base/request-local.ts";
 import { pause } from "../base/retry.ts";
-import { type PublisherOptions, TopicMessage } from "../messages/message.ts";
+import { TopicMessage } from "../messages/message.ts";
 import { type Encoded, valuesIn } from "../messages/payload-value.ts";
 import {
   type AnySchema,
@@ -12,10 +12,8 @@ import {
   consoleReporter,
   type InvalidOptions,
   validated,
-  type WithTopics,
 } from "../messages/schema.ts";
-import type { PresenceOptions, StreamOptions } from "../streams/stream-options.ts";
-import type { StreamClient, Subscribed, TargetOptions } from "../subscribing/stream-target.ts";
+import type { Subscribed } from "../subscribing/stream-target.ts";
 import {
   type LoopControl,
   type LoopOptions,
@@ -23,27 +21,13 @@ import {
   type Subscription,
   subscription,
 } from "../subscribing/subscription.ts";
-import { feedOptionsOf } from "./feed-options.ts";
+import { feedOptionsOf, type WatchClient, type WatchOptions } from "./feed-options.ts";
 import { Feeds } from "./feeds.ts";
 import { Reaching, type ReachOptions } from "./reaching.ts";
-import type { Feed } from "./watch-feed.ts";
 import { type Convert, WatchMaps } from "./watch-maps.ts";
 import type { WatchedValues } from "./watched-values.ts";
 
-export interface WatchOptions
-  extends LoopOptions,
-    PresenceOptions,
-    PublisherOptions,
-    Pick<TargetOptions, "token" | "isShared">,
-    Pick<StreamOptions, "waitForAccess"> {
-  /** The shortest time between two updates from the node, such as `"1s"`. By default, each is sent at once. */
-  readonly latest?: string | undefined;
-  /**
-   * A condition such as `"assignee = ana"`, or several that must all hold. The node sends only the values that meet it,
-   * and removes one that no longer does. It is no permission.
-   */
-  readonly where?: string | readonly string[] | undefined;
-}
+export type { WatchClient, WatchOptions };
 
 export interface Reaches<Values> {
   /**
@@ -59,10 +43,6 @@ export interface Watch<Values> extends Subscription<Values>, Reaches<Values> {}
 
 /** A watch that connects when it is first awaited or iterated, or asked whether it has `reached` a write. */
 export interface PendingWatch<Values> extends PendingSubscription<Values, Reaches<Values>>, Reaches<Values> {}
-
-export interface WatchClient extends StreamClient, WithTopics {
-  readonly onRestart?: Feed["onRestart"];
-}
 
 type AnyWatch = WatchOptions & InvalidOptions & { readonly presenceUser?: true };
 
