@@ -28,8 +28,8 @@ export const PLANTED = {
   snapshot: ["src/replica/reading/message-reader.ts", "observer.replaced();", ""],
   transaction: [
     "src/protocols/http/stream/watch-format.ts",
-    'end === null ? "" :',
-    'end === null ? format.notice("ready", { id: eventId(0) }) :',
+    '? ""\n      : format.notice("ready"',
+    '? format.notice("ready", { id: eventId(0) }) : format.notice("ready"',
   ],
   "slow client": ["src/services/watches/watch.ts", "if (missed.size > 0) this.#missed = missed;", ""],
   tabs: ["clients/js/src/watching/shared-watch.ts", "const round = isInStep ?", "const round = false ?"],

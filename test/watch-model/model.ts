@@ -167,10 +167,12 @@ class Program {
         this.#reach(topic, false);
       }),
       "watch and clear": async () => {
+        const topic = "lisbon/1";
+        cluster.set([topic], this.#text(LISTED.repeat(2)));
         network.latencyMs = 50;
-        this.#watch();
-        await this.#pass(this.#pick([30, 80, 130]));
-        cluster.set([this.#pick(topics)], "");
+        this.#watch("lisbon/+");
+        await this.#pass(this.#pick([20, 30, 80]));
+        cluster.set([topic], "");
       },
       "kill or start": on(HOSTS, (host) =>
         cluster.nodes.has(host) ? cluster.kill(host) : cluster.start(host),
@@ -216,8 +218,8 @@ class Program {
     };
   }
 
-  #watch(): string {
-    const [filter, stop] = [this.#pick(FILTERS), new AbortController()];
+  #watch(filter = this.#pick(FILTERS)): string {
+    const stop = new AbortController();
     const where = this.#pick([undefined, undefined, ...Object.keys(CONDITIONS)]);
     const options = {
       where,

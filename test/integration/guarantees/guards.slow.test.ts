@@ -62,6 +62,8 @@ async function stateAt(api: Api): Promise<unknown> {
   const lists = await Promise.all(LISTS.map((path) => api.do(`GET ${path}`)));
   return JSON.parse(JSON.stringify(lists), (key, value) => {
     if (MOVING.test(key)) return undefined;
+    // A retention rule's usage is counted in the background. The lists of topics and imports have the current counts.
+    if (value?.filter !== undefined && "ageMs" in value) return { ...value, messages: 0, topics: 0 };
     // Retention removes handled dead letters in the background.
     return value?.name?.startsWith?.("$dead/") ? [value.name, value.nextOffset] : value;
   });
