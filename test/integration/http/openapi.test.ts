@@ -220,6 +220,7 @@ describe("a publish", () => {
         "query qos",
         "query retain",
         "query retained",
+        "query strings",
       ].sort(),
     );
     expect(Object.keys(publish?.requestBody?.content ?? {})).toEqual([
