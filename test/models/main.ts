@@ -86,7 +86,8 @@ async function main(): Promise<number> {
   const { minutes, trace } = values;
   const first = numberOf(values.seed ?? "1", "seed");
   const count = trace ? 1 : minutes === undefined ? numberOf(values.count ?? "100", "count") : Infinity;
-  const endMs = minutes === undefined ? Infinity : performance.now() + 60_000 * numberOf(minutes, "minutes");
+  if (minutes !== undefined && !(Number(minutes) >= 0)) throw new Error("--minutes takes a number from 0 up");
+  const endMs = minutes === undefined ? Infinity : performance.now() + 60_000 * Number(minutes);
   const broken = new Map<string, { size: number; text: string }[]>();
   const totals = new Map<string, number>();
   let seed = first;
